@@ -33,6 +33,10 @@ type leaderState struct {
 	slots      map[string]*openSlots // by service; none: its next plan needs all slots
 	guests     bool                  // container attachments may wait for an address, or be left over
 
+	renewals  *renewals
+	removed   map[string]string // names of removed services that still have tasks, by ID
+	recovered time.Time         // see Orchestrator
+
 	// waiting has the services with tasks that have no node or no address. They are
 	// retried when something was freed, at most once per retryWaiting: each retry may
 	// have to ask all nodes.
@@ -47,7 +51,7 @@ const retryWaiting = time.Second
 const waitingID = ""
 
 func newLeaderState(s *store.Store, log *zap.Logger) *leaderState {
-	return &leaderState{store: s, log: log, atOnce: maxOpenedAtOnce}
+	return &leaderState{store: s, log: log, atOnce: maxOpenedAtOnce, renewals: &renewals{}, removed: map[string]string{}}
 }
 
 // rebuild loads everything from the store.
@@ -239,6 +243,8 @@ func (t *leaderState) round(ctx context.Context, v *store.View, now time.Time) {
 	t.leases.begin(v)
 	t.assignAttachments(ctx, v)
 	t.wakeWaiting(now)
+	t.followRemoved(v)
+	t.renewals.prune(v)
 	ids := slices.Sorted(maps.Keys(t.dirty))
 	clear(t.dirty)
 	b := &batch{leader: t}
@@ -319,7 +325,10 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 			}
 			return t.mayReturn(v, s)
 		},
-		takes: t.taker(v),
+		takes:     t.taker(v),
+		leaseEnd:  func(task *api.Task) time.Time { return t.renewals.end(v, task) },
+		namesakes: t.namesakes(v, s),
+		recovered: t.recovered,
 	}
 	for r := range v.Revisions.By(store.ByService, id) {
 		in.revisions[r.ID] = r

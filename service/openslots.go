@@ -162,7 +162,7 @@ func keyOf(t *api.Task) slotKey { return slotKey{t.Slot, t.Home} }
 func (p *planner) openSlots(before *openSlots) *openSlots {
 	// The other modes, stopping and starting look at all slots. So does the plan after a
 	// change of the service.
-	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() {
+	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() || p.exclusive {
 		return nil
 	}
 	o := before

@@ -30,7 +30,12 @@ type input struct {
 	refers func(*swarm.ServiceSpec) error
 	// takes returns why no node would take a task of a revision if another task were
 	// gone; "" if one would. Nil accepts everything.
-	takes   func(r *api.Revision, gone *api.Task) string
+	takes func(r *api.Revision, gone *api.Task) string
+	// leaseEnd returns when the lease of an exclusive task ends, unless it is renewed.
+	leaseEnd  func(*api.Task) time.Time
+	namesakes []namesake
+	recovered time.Time // see Orchestrator
+
 	atOnce  int // how many slots a plan may open at once
 	history int // how many tasks to keep in a slot, ended ones included; negative: all
 	now     time.Time
@@ -49,6 +54,8 @@ type planner struct {
 	// needsAll is set if a decision needs the settled slots. The plan is then void, and
 	// has to be made again with all tasks.
 	needsAll bool
+	// exclusive is set if the service or one of its tasks is; see exclusive.go.
+	exclusive bool
 	// run is the number of the run of a job that is being planned; nil: the last.
 	run      *uint64
 	requests map[string]*scheduler.Request
@@ -107,6 +114,8 @@ func plan(in *input) *planner {
 	if in.settled != nil && !in.settled.until.IsZero() {
 		p.replanAt(in.settled.until)
 	}
+	p.exclusive = p.needsLease()
+	p.endLeases()
 	if in.service == nil {
 		p.removeSlots(p.slots)
 		p.markOrphaned()
@@ -253,5 +262,8 @@ func (p *planner) nodeLost(t *task) bool {
 
 // ended reports whether a task has certainly stopped for good.
 func (p *planner) ended(t *task) bool {
+	if t.Leased && t.NodeID != "" {
+		return false
+	}
 	return t.over() || !t.wanted() && t.NodeID == "" || t.NodeID != "" && p.node(t.NodeID) == nil
 }

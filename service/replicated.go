@@ -22,7 +22,7 @@ func (p *planner) evict() {
 	moving := p.moving()
 	for _, s := range p.slots {
 		for _, t := range s.wanted() {
-			t.outgoing = movable && t.serves() && !p.nodeLost(t) && (!p.mayStay(t) || moving[t])
+			t.outgoing = movable && (t.serves() && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) || p.keepsLease(t))
 		}
 		for _, t := range s.wanted() {
 			if t.NodeID == "" || t.over() || p.mayStay(t) || p.returns(t) {
@@ -78,10 +78,11 @@ func (p *planner) replaceOutgoing(s *slot) {
 	for _, next := range s.wanted() {
 		free := last.Leave && p.mayStay(last) // to stay
 		switch {
+		case p.keepsLease(last):
 		case free && next.NodeID == last.NodeID || free && p.replacementFailed(next, last):
 			p.cancelMove(s, last)
 			return
-		case next.running():
+		case next.running() || p.takesOver(next):
 			last.stopOutgoing()
 			return
 		case !p.replacementFailed(next, last):
@@ -221,7 +222,7 @@ func (p *planner) promote() {
 				p.showBackoff(t)
 				continue
 			}
-			if p.waitsForOld(s, t) {
+			if p.waitsForLease(t) || p.waitsForOld(s, t) {
 				continue
 			}
 			limit := p.service.Settings().StartTimeout
@@ -232,7 +233,7 @@ func (p *planner) promote() {
 				continue
 			}
 			n := t.edit()
-			n.DesiredState = swarm.TaskStateRunning
+			n.DesiredState, n.Leased = swarm.TaskStateRunning, p.exclusive && p.exclusiveTask(t)
 			if limit > 0 {
 				n.StartBy = p.now.Add(limit)
 			}

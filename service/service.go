@@ -9,6 +9,7 @@ package service
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -26,7 +27,10 @@ type Config struct {
 	MayReturn func(v *store.View, s *api.Service) error
 	// OnRollback, if set, is called in the transaction of each automatic rollback.
 	OnRollback func(tx *store.Tx, was, is *api.Service) error
-	Log        *zap.Logger
+	// Recovered is set if the state comes from a backup or a recovery without a quorum, and so may
+	// lack leases of exclusive tasks that the former managers gave.
+	Recovered bool
+	Log       *zap.Logger
 }
 
 // Orchestrator creates, updates and removes tasks as the services require.
@@ -37,6 +41,9 @@ type Orchestrator struct {
 	onRollback func(tx *store.Tx, was, is *api.Service) error
 	log        *zap.Logger
 	atOnce     int // see input
+
+	renewals  atomic.Pointer[renewals] // of the present leadership; nil without one
+	recovered time.Time                // when this manager replaced the former ones; zero if it did not
 }
 
 // New returns an Orchestrator; Run does the work.
@@ -44,7 +51,11 @@ func New(c Config) *Orchestrator {
 	if c.Planned == nil {
 		c.Planned = func(time.Duration) {}
 	}
-	return &Orchestrator{store: c.Store, planned: c.Planned, mayReturn: c.MayReturn, onRollback: c.OnRollback, log: c.Log.Named("service"), atOnce: maxOpenedAtOnce}
+	o := &Orchestrator{store: c.Store, planned: c.Planned, mayReturn: c.MayReturn, onRollback: c.OnRollback, log: c.Log.Named("service"), atOnce: maxOpenedAtOnce}
+	if c.Recovered {
+		o.recovered = time.Now()
+	}
+	return o
 }
 
 // retryDelay is the pause after a failed commit. The store could not write at all, so
@@ -65,7 +76,9 @@ func (o *Orchestrator) Run(ctx context.Context) error {
 
 	t := newLeaderState(o.store, o.log)
 	t.mayReturn, t.onRollback = o.mayReturn, o.onRollback
-	t.atOnce = o.atOnce
+	t.atOnce, t.recovered = o.atOnce, o.recovered
+	o.renewals.Store(t.renewals)
+	defer o.renewals.Store(nil)
 	for {
 		select {
 		case <-ctx.Done():

@@ -36,6 +36,9 @@ func (p *planner) config() swarm.UpdateConfig {
 	}
 	c.FailureAction = cmp.Or(c.FailureAction, swarm.UpdateFailureActionPause)
 	c.Order = cmp.Or(c.Order, swarm.UpdateOrderStopFirst)
+	if p.exclusive { // also while the label is taken off: all new tasks wait for the one with the lease
+		c.Order, c.Parallelism = swarm.UpdateOrderStopFirst, 0
+	}
 	return c
 }
 

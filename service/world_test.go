@@ -35,7 +35,9 @@ type world struct {
 	stop  context.CancelFunc
 	done  sync.WaitGroup
 
-	leftOut atomic.Int64 // see comparePlans
+	leftOut   atomic.Int64 // see comparePlans
+	leader    atomic.Pointer[Orchestrator]
+	recovered bool // see Config
 
 	mu sync.Mutex
 	// fate returns what happens to a started task: "" keeps running, "never" stays in
@@ -99,8 +101,9 @@ func (w *world) lead() {
 	w.stop = cancel
 	log := zaptest.NewLogger(w.t, zaptest.Level(zap.ErrorLevel))
 	w.done.Go(func() {
-		o := New(Config{Store: w.store, OnRollback: w.onRollback, MayReturn: w.mayReturn, Log: log})
+		o := New(Config{Store: w.store, OnRollback: w.onRollback, MayReturn: w.mayReturn, Recovered: w.recovered, Log: log})
 		o.atOnce = fewAtOnce
+		w.leader.Store(o)
 		if err := o.Run(ctx); err != nil {
 			w.t.Error(err)
 		}

@@ -360,6 +360,9 @@ type Task struct {
 	Listening *Listening `json:",omitempty"`
 	// Leave is set on a task that is to move: it runs until its replacement does.
 	Leave bool `json:",omitempty"`
+	// Leased is set while the task has the lease of an exclusive service, without which its node
+	// does not run it.
+	Leased bool `json:",omitempty"`
 	// StartBy is the deadline for the task to be running. It is zero if its service has
 	// no start timeout, or while the task is not yet meant to run.
 	StartBy time.Time `json:",omitzero"`

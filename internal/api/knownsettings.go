@@ -160,6 +160,18 @@ var KnownSettings = []Setting{
 		Tasks:   Replaced, Older: "reject its tasks",
 	},
 	{
+		Label: ExclusiveLabel, Value: "true or false",
+		Meaning: "at most one task of the service runs at any moment; a node that has lost the managers stops it",
+		read:    func(v string, s *Settings) (err error) { s.Exclusive, err = settingBool(v); return err },
+		Tasks:   Replaced, Log: LogValue, Older: "not keep a second task from running",
+	},
+	{
+		Label: LeaseLabel, Value: "a duration from 2s to 1h",
+		Meaning: "how long an exclusive task goes on without managers, and so how long its replacement waits; 10s by default",
+		read:    readLease,
+		Tasks:   Replaced, Log: LogValue, Older: "reject its tasks",
+	},
+	{
 		Label: ReadyLabel, Value: "port or start",
 		Meaning: "when a task without a health check gets traffic: once it accepts connections on its published ports, or as soon as it has started",
 		read:    func(v string, s *Settings) (err error) { s.SkipPortCheck, err = readReady(v); return err },

@@ -50,6 +50,10 @@ type Settings struct {
 	Overlap Overlap
 	// RunDeadline is how late a run may start; 0 for the default.
 	RunDeadline time.Duration
+	// Exclusive lets at most one task run at any moment. Lease is how long that one goes on without
+	// managers; 0 for the default.
+	Exclusive bool          `json:",omitempty"`
+	Lease     time.Duration `json:",omitempty"`
 	// WakeExcept are clients that start no task of a service without any; see Wake.
 	WakeExcept []netip.Prefix `json:",omitempty"`
 }

@@ -213,6 +213,7 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 	m.sessions = session.NewServer(session.ServerConfig{Store: p.store, Identify: identify, Leader: p.client.Leader, Hosts: p.hosts, Asked: asked, Claim: func() (uint64, []byte) { return m.Claim() }, Replaced: func(by []byte) { followedEpoch.Receive(by) }, Log: log})
 	m.service = service.New(service.Config{
 		Store: p.store, Planned: func(took time.Duration) { figures.Plan.Observe(took.Seconds()) }, Log: log,
+		Recovered:  plan.Record.Get().Forced || plan.Record.Get().Restored,
 		MayReturn:  func(v *store.View, s *api.Service) error { return m.control.MayReturn(v, s) },
 		OnRollback: func(tx *store.Tx, was, is *api.Service) error { return m.control.RecordRollback(tx, was, is) },
 	})
