@@ -27,6 +27,7 @@ func main() {
 		WireGuard: daemon.ServeWireGuard,
 		Router:    daemon.ServeRouter,
 		Sockets:   daemon.HoldSockets,
+		Watchdog:  daemon.WatchLeases,
 		Examine:   daemon.Examine,
 		Checks:    swarmimport.Checks(daemon.Checks()),
 	}

@@ -32,6 +32,8 @@ type App struct {
 	Router func(ctx context.Context, dir string) error
 	// Sockets has the sockets of the daemon's API while there is no daemon.
 	Sockets func(ctx context.Context, dir string) error
+	// Watchdog ends exclusive tasks whose lease has run out, until there are no leases.
+	Watchdog func(dir string) error
 	// Examine checks this host while its daemon does not run.
 	Examine func(ctx context.Context, dataDir, dockerHost string) ([]doctor.Finding, error)
 	// Checks say what a cluster would refuse. They are nil on systems where the daemon cannot run.

@@ -44,6 +44,14 @@ func (s *invocation) systemCommands() []command.Spec {
 			}
 			return s.app.Sockets(ctx, in.Args[0])
 		},
+	}, {
+		Name: "watchdog", Args: "DIR", Usage: "End exclusive tasks whose lease in DIR has run out, also while there is no daemon", Arity: command.One,
+		Flags: flags.Set{}, Run: func(_ context.Context, _ *command.CLI, in command.Input) error {
+			if s.app.Watchdog == nil {
+				return errors.New("there are no leases to watch here")
+			}
+			return s.app.Watchdog(in.Args[0])
+		},
 	}, dockerSocketCommand()}
 }
 

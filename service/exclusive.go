@@ -77,9 +77,17 @@ func (p *planner) endLease(t *task) {
 	if !t.over() {
 		n.Status = swarm.TaskStatus{
 			Timestamp: p.now, State: swarm.TaskStateShutdown, Message: "shutdown", ContainerStatus: t.Status.ContainerStatus,
-			Err: exclusivePrefix + "stopped because its node did not renew the lease",
+			Err: errNotRenewed,
 		}
 	}
+}
+
+const errNotRenewed = exclusivePrefix + "stopped because its node did not renew the lease"
+
+// notRenewed reports whether a task's lease ran out a moment ago. A short lease does that before its
+// node is DOWN, and the replacement should not go there.
+func (p *planner) notRenewed(t *task) bool {
+	return t.Status.Err == errNotRenewed && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow
 }
 
 // keepsLease reports whether a task on a node that is DOWN goes on if the node returns before the

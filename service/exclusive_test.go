@@ -197,6 +197,22 @@ func TestExclusiveRenewal(t *testing.T) {
 	})
 }
 
+// TestExclusiveSilentNode: a lease runs out while its node is still READY.
+func TestExclusiveSilentNode(t *testing.T) {
+	inWorld(t, 2, func(w *world) {
+		for _, id := range []string{"n1", "n2"} {
+			w.setNode(id, func(n *api.Node) { n.Features = api.Features() })
+		}
+		w.create(1, "v1", exclusive)
+		w.wait(time.Second)
+		old := w.holder()
+		w.wait(leaseFree)
+		if w.holder().NodeID == old.NodeID {
+			w.t.Errorf("the replacement is on the same node%s", w.dump())
+		}
+	})
+}
+
 // TestExclusiveMoves: the old task of a working node ends first, but not before the new one is
 // prepared, and nothing waits for the lease to run out.
 func TestExclusiveMoves(t *testing.T) {

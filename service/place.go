@@ -92,6 +92,9 @@ func (p *planner) failuresByNode(revision string) map[string]int {
 			if failed && t.Revision == revision && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow {
 				count[t.NodeID]++
 			}
+			if p.notRenewed(t) {
+				count[t.NodeID] += nodeFailureLimit
+			}
 		}
 	}
 	maps.DeleteFunc(count, func(_ string, n int) bool { return n < nodeFailureLimit })

@@ -69,7 +69,7 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 		}
 		return
 	case start:
-		r.err = x.Start(ctx, r.container.ID)
+		r.err = w.startContainer(ctx, a, r.container.ID)
 	case stop:
 		waitForBacklog(ctx, a, r.container)
 		r.err = x.Stop(ctx, r.container.ID)
@@ -80,6 +80,9 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 	switch {
 	case err == nil:
 		r.container, r.seen = c, true
+		if exclusive(a) && w.cfg.Leases != nil {
+			w.guard(ctx, r)
+		}
 	case errdefs.IsNotFound(err):
 		r.container, r.seen, r.err = nil, true, nil // next decides what that means
 	default:

@@ -46,6 +46,8 @@ func (b *inbox) put(f func(*messages)) {
 
 func (b *inbox) link(up bool) { b.put(func(m *messages) { m.link = &up }) }
 
+func (b *inbox) hint(taskID string) { b.put(func(m *messages) { m.hints[taskID] = struct{}{} }) }
+
 func (b *inbox) take() messages {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -299,6 +299,7 @@ func bySlot(a, b *entry) int {
 // reconcileTask applies all steps of a task that take no time, and begins the next
 // action if it is the task's turn.
 func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
+	l.followLease(e)
 	if e.busy != nothing {
 		if interrupts(e.desired(), e.busy) {
 			e.cancel()
@@ -347,6 +348,7 @@ func (l *loop) decide(e *entry, now time.Time) action {
 
 func (l *loop) become(e *entry, st status) {
 	e.status = st
+	l.followLease(e) // before the report: at an end, the managers give the lease to another task
 	l.report(e)
 	log := l.log.Debug
 	if st.Err != "" {
@@ -365,6 +367,9 @@ func (l *loop) forget(e *entry) {
 	delete(l.tasks, e.id)
 	delete(l.retries, e)
 	delete(l.waits, e)
+	if l.cfg.Leases != nil {
+		l.cfg.Leases.Release(e.id)
+	}
 	l.networks.due = true // the container may have been the last on a network
 }
 
@@ -407,6 +412,9 @@ func (l *loop) situation(e *entry) situation {
 		if r := e.assignment.Revision; r != nil {
 			s.policy = r.Spec.TaskTemplate.RestartPolicy
 		}
+	}
+	if s.exclusive = exclusive(e.assignment); s.exclusive && l.cfg.Leases != nil {
+		s.lease = l.cfg.Leases.State(e.id)
 	}
 	return s
 }

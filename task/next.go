@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/api"
+	"shoal/task/lease"
 )
 
 // Texts that users of Docker Swarm know, and that tools look for.
@@ -75,6 +76,8 @@ type situation struct {
 	hold      time.Time  // until when a stop waits for other nodes; zero if it need not wait
 	job       bool       // the task is to complete, once
 	first     bool       // the container ended before this node was told to stop it
+	exclusive bool       // it runs only with a lease
+	lease     lease.State
 
 	offlineSince time.Time // since when no manager is connected to this node; zero while one is
 	policy       *swarm.RestartPolicy
@@ -111,6 +114,9 @@ func next(s situation, now time.Time) step {
 			return s.observe(now) // whether it completed decides whether it runs again
 		}
 		return s.become(swarm.TaskStateShutdown, "shutdown", "", now)
+	}
+	if st, ok := s.withoutLease(now); ok {
+		return st
 	}
 	if st := s.observe(now); st.status != nil || st.do != nothing || !st.at.IsZero() {
 		return st
@@ -217,7 +223,7 @@ func (s situation) advance(now time.Time) step {
 		// it.
 		return step{do: create}
 	case state == swarm.TaskStateReady, state == swarm.TaskStateStarting:
-		if s.container.Phase == Created && !api.Before(s.desired, swarm.TaskStateRunning) {
+		if s.container.Phase == Created && !api.Before(s.desired, swarm.TaskStateRunning) && s.mayStart() {
 			return step{do: start}
 		}
 	}
@@ -247,7 +253,7 @@ func (s status) noted(text string) status {
 // done returns the status that follows from the outcome of an action. Callers must not
 // pass transient errors, which say nothing about the task.
 func (s situation) done(do action, err error, now time.Time) step {
-	if api.Terminal(s.status.State) {
+	if api.Terminal(s.status.State) || s.lease == lease.Lapsed { // next gives that as the reason
 		return step{}
 	}
 	switch {

@@ -33,9 +33,10 @@ const (
 
 // restartable reports whether a task's container that ended is to be restarted here if
 // no manager returns. That requires that it was seen running: containers that fail to
-// start are left to the managers. So are jobs: they may run again elsewhere by now.
+// start are left to the managers. So are jobs: they may run again elsewhere by now. An
+// exclusive task is restarted only while its lease lasts.
 func (s situation) restartable() bool {
-	if s.job || s.offlineSince.IsZero() || s.status.State != swarm.TaskStateRunning || s.desired != swarm.TaskStateRunning {
+	if s.job || !s.mayStart() || s.offlineSince.IsZero() || s.status.State != swarm.TaskStateRunning || s.desired != swarm.TaskStateRunning {
 		return false
 	}
 	p := s.policy

@@ -90,10 +90,11 @@ type Container struct {
 	Phase  Phase  // listed
 	Health Health // listed
 
-	PID       int
-	ExitCode  int
-	OOMKilled bool
-	Signalled bool // it was sent a signal that ends it
+	PID        int
+	StopSignal string // as the engine names it; "" for SIGTERM
+	ExitCode   int
+	OOMKilled  bool
+	Signalled  bool // it was sent a signal that ends it
 	// Error is why the engine could not start it, in one line.
 	Error string
 	// HealthOutput is the last output of a failing health check, in one line.

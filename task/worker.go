@@ -10,6 +10,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/notify"
+	"shoal/task/lease"
 )
 
 // redialMin and redialMax bound the delay before the next attempt to connect to the
@@ -34,6 +35,9 @@ type Config struct {
 	// during one call goes into the next, with only the newest status of each task. Run
 	// waits for it to return.
 	Report func([]api.TaskReport)
+
+	// Leases has those of exclusive tasks, and is run by the Worker. Without it, they never start.
+	Leases *lease.Keeper
 
 	// Booted is when the host booted: containers that ended before were stopped with
 	// it. Zero if unknown.
@@ -88,6 +92,10 @@ func (w *Worker) Run(ctx context.Context) error {
 	l.restore(w.load())
 
 	var wg sync.WaitGroup
+	if leases := w.cfg.Leases; leases != nil {
+		leases.Load()
+		wg.Go(func() { leases.Run(ctx, w.inbox.hint) })
+	}
 	wg.Go(func() { w.watch(ctx) })
 	wg.Go(func() { w.statusStore.reportTo(ctx, w.cfg.Report) })
 	wg.Go(func() { w.save(ctx) })
@@ -108,7 +116,7 @@ func (w *Worker) watch(ctx context.Context) {
 				wait, away = redialMin, false
 				w.inbox.link(true)
 			},
-			func(taskID string) { w.inbox.put(func(m *messages) { m.hints[taskID] = struct{}{} }) })
+			w.inbox.hint)
 		w.inbox.link(false)
 		if ctx.Err() == nil && !away {
 			away = true

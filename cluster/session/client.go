@@ -266,6 +266,8 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 			}
 			states <- complete{s, due}
 			c.last = a
+		case f.Renewed != nil:
+			c.renewed(f.Renewed)
 		case f.Resume:
 			a.resume(c.last)
 		case f.Packed != nil:

@@ -36,6 +36,7 @@ type conn struct {
 	judged   *reader                         // what reader was made from
 	clients  atomic.Pointer[map[string]bool] // services that clients reach through the node; nil if none
 	out      chan leaderFrame                // calls, sent between states
+	renewing atomic.Bool                     // a request to renew leases has no answer yet
 	delivery delivery
 	read     atomic.Uint64 // round.total when the session last read the journal; 0 before
 }
@@ -132,7 +133,7 @@ func (c *conn) serve(w http.ResponseWriter) error {
 	// The first of the two to end also ends the other.
 	var g errgroup.Group
 	g.Go(func() error {
-		err := c.receive(c.ctx, frames)
+		err := c.receive(c.ctx, &g, frames)
 		c.cancel(err)
 		return err
 	})
@@ -172,7 +173,7 @@ func (c *conn) cause(err error) error {
 }
 
 // receive processes the node's frames.
-func (c *conn) receive(ctx context.Context, frames *frameReader) error {
+func (c *conn) receive(ctx context.Context, g *errgroup.Group, frames *frameReader) error {
 	beats := c.timing()
 	for {
 		var f nodeFrame
@@ -199,6 +200,8 @@ func (c *conn) receive(ctx context.Context, frames *frameReader) error {
 			c.server.questions.answer(c, f.Answer)
 		case f.Report != nil:
 			c.server.status.add(c.nodeID, *f.Report)
+		case f.Renew != nil:
+			c.renew(g, f.Renew)
 		case f.Applied > 0:
 			c.progress.acknowledges(f.Applied)
 			c.server.progress.Notify()

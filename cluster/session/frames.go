@@ -73,6 +73,7 @@ type leaderFrame struct {
 	Resume       bool          `json:",omitempty"` // the node has what its digest says; see digest.go
 	Commit       *commit       `json:",omitempty"`
 	Call         *call         `json:",omitempty"`
+	Renewed      *renewal      `json:",omitempty"`
 }
 
 // welcome is the leader's first frame. A complete state follows.
@@ -158,6 +159,7 @@ type nodeFrame struct {
 	Wake []string `json:",omitempty"`
 	// HeldPorts replaces the node's last list.
 	HeldPorts *api.HeldPorts `json:",omitempty"`
+	Renew     *renewal       `json:",omitempty"`
 	// Claim ends the session: it is that of managers that have replaced the leader.
 	Claim []byte `json:",omitempty"`
 }

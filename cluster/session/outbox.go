@@ -29,6 +29,8 @@ type Outbox struct {
 	held    *api.HeldPorts            // the last list; nil before the first
 	// unsentHeld says that held must be sent.
 	unsentHeld bool
+	renewal    *pendingRenewal // nil if no lease waits for one
+	renewals   uint64          // counts the requests
 	ready      notify.Chan
 }
 
@@ -95,7 +97,7 @@ func (o *Outbox) take() []nodeFrame {
 		out = append(out, nodeFrame{HeldPorts: o.held})
 		o.unsentHeld = false
 	}
-	return append(out, o.takeUsage()...)
+	return append(append(out, o.takeRenewal()...), o.takeUsage()...)
 }
 
 // Wake asks for a task of each of these services, which have none.
@@ -161,6 +163,9 @@ func (o *Outbox) again() (greeted bool) {
 	o.rehello, o.applied, o.answers, o.usage, o.unsentHeld = o.greeted, 0, nil, nil, o.held != nil
 	for id := range o.latest {
 		o.unsent[id] = true
+	}
+	if o.renewal != nil {
+		o.renewal.sent = false
 	}
 	return o.greeted
 }

@@ -45,7 +45,10 @@ type ServerConfig struct {
 	// that a node follows instead. Both are optional.
 	Claim    func() (term uint64, claim []byte)
 	Replaced func(claim []byte)
-	Log      *zap.Logger
+	// Renew renews the leases of a node's exclusive tasks, and returns those for which it did. It is
+	// optional.
+	Renew func(ctx context.Context, nodeID string, taskIDs []string) []string
+	Log   *zap.Logger
 }
 
 // Hosts reports which hosts this node can reach.
@@ -94,6 +97,9 @@ func NewServer(cfg ServerConfig) *Server {
 	}
 	if cfg.Replaced == nil {
 		cfg.Replaced = func([]byte) {}
+	}
+	if cfg.Renew == nil {
+		cfg.Renew = func(context.Context, string, []string) []string { return nil }
 	}
 	return &Server{cfg: cfg, log: cfg.Log.Named("session"), sessions: map[string]*conn{}, slowdown: 1, turns: make(chan struct{}, runtime.GOMAXPROCS(0)), progress: notify.NewChan()}
 }

@@ -73,7 +73,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	web := newRouter(cfg.DataDir, cfg.Socket, certs, asked.Add, viewers, log.Named("router"))
 	routing := newMesh(cfg.DataPlane, bare, user, web, asked, log.Named("mesh"))
 	engine := docker.New(docker.Config{
-		Host: cfg.DockerHost, DNS: []string{netkit.Gateway.String()}, FilesDir: filesDir(cfg.DataDir), StateDir: cfg.DataDir,
+		Host: cfg.DockerHost, DNS: []string{netkit.Gateway.String()}, FilesDir: runDir("files", cfg.DataDir), StateDir: cfg.DataDir, Gate: leaseHost(cfg.DataDir).Gate,
 		PortOwner: portOwnerOutsideMesh(routing.ServesIPv6, user, web), Published: routing.Published, Pulled: images.Pulled, Log: log,
 	})
 	defer func() { err = errors.Join(err, engine.Close()) }()
@@ -180,9 +180,9 @@ func newLogger(level string) (*zap.Logger, error) {
 	return zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.Lock(os.Stderr), l)), nil
 }
 
-// filesDir returns the directory in memory for the secrets and configs of this daemon's
+// runDir returns a directory in memory, such as that for the secrets and configs of this daemon's
 // tasks. Other daemons on this host have other data directories.
-func filesDir(dataDir string) string {
+func runDir(name, dataDir string) string {
 	sum := sha256.Sum256([]byte(dataDir))
-	return "/run/shoal/files-" + hex.EncodeToString(sum[:4])
+	return "/run/shoal/" + name + "-" + hex.EncodeToString(sum[:4])
 }

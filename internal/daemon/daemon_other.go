@@ -24,6 +24,11 @@ func HoldSockets(context.Context, string) error {
 	return errors.New("this is for Linux")
 }
 
+// WatchLeases returns an error, too.
+func WatchLeases(string) error {
+	return errors.New("this is for Linux")
+}
+
 // Examine returns an error, too.
 func Examine(context.Context, string, string) ([]doctor.Finding, error) {
 	return nil, errors.New("this is for Linux")

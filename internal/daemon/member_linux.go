@@ -41,6 +41,7 @@ import (
 	"shoal/task/docker"
 	"shoal/task/imagegc"
 	"shoal/task/images"
+	"shoal/task/lease"
 	"shoal/task/remote"
 	"shoal/task/usage"
 )
@@ -210,7 +211,7 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 	followedEpoch := plan.FollowedEpoch(log)
 	asked := notify.NewSet()
 	m.store.Observe(hub.Observe)
-	m.sessions = session.NewServer(session.ServerConfig{Store: p.store, Identify: identify, Leader: p.client.Leader, Hosts: p.hosts, Asked: asked, Claim: func() (uint64, []byte) { return m.Claim() }, Replaced: func(by []byte) { followedEpoch.Receive(by) }, Log: log})
+	m.sessions = session.NewServer(session.ServerConfig{Store: p.store, Identify: identify, Leader: p.client.Leader, Hosts: p.hosts, Asked: asked, Claim: func() (uint64, []byte) { return m.Claim() }, Replaced: func(by []byte) { followedEpoch.Receive(by) }, Renew: m.renewLeases, Log: log})
 	m.service = service.New(service.Config{
 		Store: p.store, Planned: func(took time.Duration) { figures.Plan.Observe(took.Seconds()) }, Log: log,
 		Recovered:  plan.Record.Get().Forced || plan.Record.Get().Restored,
@@ -252,6 +253,7 @@ type local struct {
 	inUse       *inuse.Watcher
 	floating    *floating.Holder
 	worker      *task.Worker
+	leases      lease.Host
 	usage       *usage.Sampler
 	images      *imagegc.Collector    // runs only with managers
 	state       func() *api.NodeState // the last one from the managers; nil before the first
@@ -260,7 +262,7 @@ type local struct {
 }
 
 func (h *host) newLocal(id membership.Identity, state func() *api.NodeState, ask func(ctx context.Context, path string, in, out any) error, fetcher *images.Fetcher, outbox *session.Outbox) *local {
-	l := &local{mesh: h.mesh, engine: h.engine, net: noNetwork{}, nameServer: noNameServer{}, state: state, log: h.log}
+	l := &local{mesh: h.mesh, engine: h.engine, net: noNetwork{}, nameServer: noNameServer{}, leases: leaseHost(h.cfg.DataDir), state: state, log: h.log}
 	l.usage, l.session.starts = h.newUsage(state), h.metrics.Sessions
 	l.images = h.newImageGC(state, ask)
 	dir := filepath.Join(h.cfg.DataDir, "network")
@@ -280,6 +282,7 @@ func (h *host) newLocal(id membership.Identity, state func() *api.NodeState, ask
 	}
 	l.worker = task.New(task.Config{
 		Executor: startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started}, Report: reportTo(l.usage.Report, outbox.Report), StateDir: workerDir(h.cfg.DataDir), Log: h.log, Booted: booted(time.Now()),
+		Leases: lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
 	})
 	l.worker.Online(false) // until a session starts
 	return l

@@ -109,7 +109,7 @@ func (m *member) Clear(ctx context.Context) error {
 	}
 	stop()
 	<-served
-	errs = append(errs, m.plugin.Clear(), m.nameServer.Clear(), m.mesh.Clear(ctx), m.net.Clear(ctx))
+	errs = append(errs, m.leases.Clear(), m.plugin.Clear(), m.nameServer.Clear(), m.mesh.Clear(ctx), m.net.Clear(ctx))
 	if m.mesh.networkless == "" {
 		errs = append(errs, m.floating.Clear())
 	}

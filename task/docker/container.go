@@ -142,6 +142,11 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if err != nil {
 		return "", "", err
 	}
+	created, err := e.mountGate(a, cc.host)
+	if err != nil {
+		return "", "", err
+	}
+	defer created()
 	made, err := c.ContainerCreate(ctx, cc.config, cc.host, endpoints(atCreate), nil, cc.name)
 	id, known := made.ID, false
 	warnings = append(warnings, made.Warnings...)
@@ -313,7 +318,7 @@ func (e *Executor) do(ctx context.Context, f func(*client.Client) error) error {
 func observed(in *container.InspectResponse) *task.Container {
 	c := &task.Container{ID: in.ID}
 	if in.Config != nil {
-		c.TaskID = in.Config.Labels[labelTaskID]
+		c.TaskID, c.StopSignal = in.Config.Labels[labelTaskID], in.Config.StopSignal
 	}
 	st := in.State
 	if st == nil {

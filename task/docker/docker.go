@@ -48,6 +48,10 @@ type Config struct {
 	// containers that share networks with other stacks; without it, they get the engine's.
 	StateDir string
 
+	// Gate returns the file without which an exclusive task's container must not start; see
+	// lease.Host. If nil, such tasks are refused.
+	Gate func(taskID string) (path string, done func(), err error)
+
 	// PortOwner returns the name of the process that listens on a port of this host; ""
 	// if none does. If nil, processes are not checked.
 	PortOwner func(api.Port) (string, error)

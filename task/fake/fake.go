@@ -6,6 +6,7 @@ package fake
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -31,11 +32,15 @@ type Config struct {
 	// Fail, if set, is called first by each operation, with the name of the
 	// Executor's method. If it returns an error, the operation fails with it.
 	Fail func(op, taskID string) error
+
+	// Runs, if set, is called when a container starts and ends. It must not call the engine.
+	Runs func(taskID string, running bool)
 }
 
 // Engine is a fake engine. It implements task.Executor.
 type Engine struct {
-	cfg Config
+	cfg     Config
+	machine func() *Machine // made when it is first needed
 
 	mu         sync.Mutex
 	containers map[string]*container // by ID
@@ -55,6 +60,7 @@ type Engine struct {
 type container struct {
 	task.Container
 	clusterID string
+	gated     bool // it starts only while the Machine has its gate open
 	networks  []string
 }
 
@@ -65,14 +71,19 @@ type watcher struct {
 
 var _ task.Executor = (*Engine)(nil)
 
-var errAway = fmt.Errorf("the engine is away: %w", errdefs.ErrUnavailable)
+var (
+	errAway   = fmt.Errorf("the engine is away: %w", errdefs.ErrUnavailable)
+	errNoGate = errors.New("bind source path does not exist")
+)
 
 // New returns an engine without containers.
 func New(cfg Config) *Engine {
-	return &Engine{
+	e := &Engine{
 		cfg: cfg, containers: map[string]*container{}, networks: map[string]bool{}, occupied: map[string]bool{},
 		watchers: map[int]*watcher{}, now: map[string]int{}, most: map[string]int{},
 	}
+	e.machine = sync.OnceValue(func() *Machine { return newMachine(e) })
+	return e
 }
 
 // enter begins a call and counts it. It fails if the engine is unavailable or
@@ -202,6 +213,7 @@ func (e *Engine) Create(ctx context.Context, s *api.NodeState, a *api.Assignment
 		}
 	}
 	c := e.add(s.ClusterID, a.Task.ID, task.Created)
+	c.gated = api.Exclusive(&a.Revision.Spec)
 	for _, n := range a.Task.Networks {
 		c.networks = append(c.networks, n.NetworkID)
 		e.networks[n.NetworkID] = true
@@ -222,10 +234,16 @@ func (e *Engine) Start(ctx context.Context, id string) error {
 	if err := spend(ctx, e.cfg.Start); err != nil {
 		return err
 	}
-	return e.change(id, func(c *container) {
+	var refused error
+	err = e.change(id, func(c *container) {
+		if c.gated && !e.machine().IsOpen(c.TaskID) {
+			refused = errNoGate
+			return
+		}
 		e.started++
 		c.Phase, c.PID, c.ExitCode = task.Running, 1000+e.started, 0
 	})
+	return cmp.Or(err, refused)
 }
 
 // Stop implements task.Executor.
@@ -353,7 +371,11 @@ func (e *Engine) change(id string, f func(*container)) error {
 		e.mu.Unlock()
 		return fmt.Errorf("no such container %s: %w", id, errdefs.ErrNotFound)
 	}
+	ran := c.Phase == task.Running
 	f(c)
+	if runs := c.Phase == task.Running; runs != ran && e.cfg.Runs != nil {
+		e.cfg.Runs(c.TaskID, runs)
+	}
 	taskID := c.TaskID
 	var hints []func(string)
 	for _, w := range e.watchers {

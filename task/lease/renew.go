@@ -1,0 +1,89 @@
+package lease
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"shoal/internal/api"
+)
+
+// renewal is a lease that is to be renewed.
+type renewal struct {
+	terms api.LeaseTerms
+	due   time.Duration // on the Machine's clock
+}
+
+// attempts is how often a refused renewal is asked for in the time between two that succeed.
+const attempts = 4
+
+// renew asks for all leases together, whenever the first is due.
+func (k *Keeper) renew(ctx context.Context, changed func(taskID string)) {
+	for {
+		// Leases count from before the question, however long it takes to get there and back.
+		asked := k.machine.Now()
+		taskIDs, first := k.toRenew()
+		var later <-chan time.Time
+		switch {
+		case len(taskIDs) == 0:
+		case first > asked:
+			later = time.After(first - asked)
+		default:
+			renewed, err := k.cfg.Renew(ctx, taskIDs)
+			if err != nil {
+				return
+			}
+			for _, id := range taskIDs {
+				if k.answered(id, asked, slices.Contains(renewed, id)) {
+					k.granted.Notify()
+					changed(id)
+				}
+			}
+			continue
+		}
+		select {
+		case <-later:
+		case <-k.asked:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// toRenew returns the tasks that want a lease, and when the first renewal is due.
+func (k *Keeper) toRenew() (taskIDs []string, first time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, r := range k.wanted {
+		if taskIDs == nil || r.due < first {
+			first = r.due
+		}
+		taskIDs = append(taskIDs, id)
+	}
+	return taskIDs, first
+}
+
+// answered records the leader's answer for a task, and reports whether that got its first lease.
+func (k *Keeper) answered(taskID string, asked time.Duration, renewed bool) (first bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r, was, now := k.wanted[taskID], k.state(taskID), k.machine.Now()
+	if r == nil {
+		return false
+	}
+	r.due = now + r.terms.Renew/attempts
+	// A task does not start with a lease that has mostly passed on its way.
+	if !renewed || was == Lapsed || was == None && now-asked > r.terms.Stop/2 {
+		return false
+	}
+	l := k.leases[taskID]
+	l.Stop, l.Kill = asked+r.terms.Stop, asked+r.terms.Kill
+	if err := k.put(taskID, l); err != nil {
+		k.log.Error("cannot renew the lease of an exclusive task", zap.String("task", taskID), zap.Error(err))
+		return false
+	}
+	r.due = asked + r.terms.Renew
+	return was == None
+}
