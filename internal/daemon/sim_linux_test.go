@@ -157,6 +157,7 @@ type simWorld struct {
 	order   []*simHost
 	names   []string
 	workers []*simWorker
+	holders *simHolders     // nil unless an exclusive service is tested
 	over    context.Context // ends with the run
 	rest    sync.WaitGroup  // everything that must end before the run does
 	// returning counts killed or paused managers that will come back.

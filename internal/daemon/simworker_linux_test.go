@@ -43,15 +43,26 @@ type simWorker struct {
 }
 
 func newSimWorker(w *simWorld, id string) *simWorker {
-	return &simWorker{w: w, id: id, engine: newSimEngine(w, id), ways: map[*simWay]bool{}}
+	n := &simWorker{w: w, id: id, ways: map[*simWay]bool{}}
+	n.engine = newSimEngine(w, id, func(taskID string, running bool) {
+		if w.holders != nil {
+			w.holders.record(n, taskID, running)
+		}
+	})
+	return n
 }
 
 // start starts its daemon.
 func (n *simWorker) start() {
 	ctx, cancel := context.WithCancel(context.Background())
-	var client *session.Client
-	worker := task.New(task.Config{Executor: n.engine, Report: func(r []api.TaskReport) { client.Report(r) }})
-	client = session.NewClient(session.ClientConfig{
+	outbox := session.NewOutbox()
+	config := task.Config{Executor: n.engine, Report: outbox.Report}
+	if n.w.holders != nil {
+		n.withLeases(ctx, &config, outbox.Renew)
+	}
+	worker := task.New(config)
+	client := session.NewClient(session.ClientConfig{
+		Outbox: outbox,
 		Leader: n.leader,
 		Moved:  func(id, _ string) { n.mu.Lock(); n.hint = id; n.mu.Unlock() },
 		Apply:  func(_ context.Context, s *api.NodeState) error { worker.Set(s); return nil },
@@ -59,7 +70,7 @@ func (n *simWorker) start() {
 		Log:    zap.NewNop(),
 	})
 	worker.Online(false)
-	h := session.Hello{Addr: simAddr(n.id), DataPath: "10.0.0.1"}
+	h := session.Hello{Addr: simAddr(n.id), DataPath: "10.0.0.1", Features: api.Features()}
 	var runs sync.WaitGroup
 	runs.Go(func() {
 		docker.WatchHealth(ctx, n.engine, zap.NewNop(), func(w docker.EngineStatus) {
@@ -82,6 +93,7 @@ func (n *simWorker) restart() {
 func (n *simWorker) crash(back time.Duration) {
 	n.stop()
 	n.engine.Away()
+	n.engine.Machine().Reboot()
 	n.engine.endAll()
 	_ = n.w.sleep(context.Background(), back)
 	n.engine.Back()
@@ -146,7 +158,7 @@ func (s *simWay) RoundTrip(req *http.Request) (*http.Response, error) {
 	})
 	stop := context.AfterFunc(s.to.ctx, s.reset)
 	n.w.rest.Go(func() {
-		_, err := io.Copy(r, req.Body)
+		_, err := io.Copy(pausedWriter{r, func() error { return n.gate(ctx, "") }}, req.Body)
 		_ = r.CloseWithError(err)
 	})
 	n.w.rest.Go(func() {
@@ -169,6 +181,19 @@ func (s *simWay) RoundTrip(req *http.Request) (*http.Response, error) {
 		s.end(ctx.Err())
 		return nil, ctx.Err()
 	}
+}
+
+// pausedWriter sends nothing while a worker's daemon is paused.
+type pausedWriter struct {
+	io.Writer
+	gate func() error
+}
+
+func (w pausedWriter) Write(p []byte) (int, error) {
+	if err := w.gate(); err != nil {
+		return 0, err
+	}
+	return w.Writer.Write(p)
 }
 
 // Upgrade implements session.Transport.
@@ -298,12 +323,13 @@ type simEngine struct {
 	tasks  map[string]string // by container
 }
 
-func newSimEngine(w *simWorld, id string) *simEngine {
+func newSimEngine(w *simWorld, id string, runs func(taskID string, running bool)) *simEngine {
 	return &simEngine{
 		Engine: fake.New(fake.Config{
 			Description: swarm.NodeDescription{Hostname: id, Resources: swarm.Resources{NanoCPUs: 4e9, MemoryBytes: 4 << 30}},
 
 			Pull: 50 * time.Millisecond, Create: 100 * time.Millisecond, Start: 200 * time.Millisecond, Stop: 300 * time.Millisecond,
+			Runs: runs,
 		}),
 		w: w, images: map[string]string{}, tasks: map[string]string{},
 	}
@@ -414,7 +440,7 @@ func (w *simWorld) withWorkers(n int) {
 			}
 		}
 		for _, n := range w.workers {
-			node := &api.Node{Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Addr: simAddr(n.id)}
+			node := &api.Node{Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Addr: simAddr(n.id), Features: api.Features()}
 			node.Spec.Role, node.Spec.Availability = swarm.NodeRoleWorker, swarm.NodeAvailabilityActive
 			if err := tx.Put(node); err != nil {
 				return err

@@ -1,0 +1,258 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/test/sim"
+	"shoal/service/serviceapi"
+)
+
+// TestExclusive runs an exclusive service while managers and nodes are partitioned, paused and
+// killed, their clocks are wrong, and an operator changes the service. No two of its containers
+// may ever run at the same time, and one must run in the end.
+func TestExclusive(t *testing.T) {
+	const seedsToRun, wanted = 44, 1000
+	all := map[string]int{}
+	runs := seeds(t, seedsToRun, 4, func(t *testing.T, seed uint64, dir string) {
+		w := runExclusive(t, seed, dir, true, all)
+		if both := w.holders.overlap(); both != "" {
+			t.Errorf("%s\n%s", both, strings.Join(w.story, "\n"))
+		}
+	})
+	apart := 0
+	for _, name := range partitionsAndPauses {
+		apart += all[name]
+	}
+	t.Logf("%d partitions and pauses: %v", apart, all)
+	if runs < seedsToRun || t.Failed() {
+		return
+	}
+	if apart < wanted {
+		t.Errorf("only %d partitions and pauses, want %d", apart, wanted)
+	}
+	for _, f := range exclusiveFaults {
+		if all[f.name] == 0 {
+			t.Errorf("no fault %q in all runs", f.name)
+		}
+	}
+	if all[holdersSeen] < 5*runs {
+		t.Errorf("only %d containers ran in %d runs", all[holdersSeen], runs)
+	}
+}
+
+// TestNotExclusive shows that TestExclusive would notice: without the label, the same faults
+// lead to two containers.
+func TestNotExclusive(t *testing.T) {
+	found := 0
+	runs := seeds(t, 4, 4, func(t *testing.T, seed uint64, dir string) {
+		if runExclusive(t, seed, dir, false, map[string]int{}).holders.overlap() != "" {
+			found++
+		}
+	})
+	t.Logf("two containers ran at once in %d of %d runs", found, runs)
+	if found == 0 {
+		t.Error("the faults are too mild to show anything")
+	}
+}
+
+const holdersSeen = "containers"
+
+func runExclusive(t *testing.T, seed uint64, dir string, exclusive bool, all map[string]int) *simWorld {
+	over, stop := context.WithCancel(context.Background())
+	w := &simWorld{
+		t: t, seed: seed, dir: dir, rng: rand.New(rand.NewPCG(seed, 0)),
+		net: sim.NewNetwork(seed), history: sim.NewHistory(), hosts: map[string]*simHost{},
+		begin: time.Now(), answers: map[string]int{}, faults: map[string]int{}, over: over,
+		holders: &simHolders{begin: time.Now()},
+	}
+	w.found(3)
+	w.withWorkers(3)
+	o := &simOwner{w: w, rng: rand.New(rand.NewPCG(seed, 1)), exclusive: exclusive}
+	ctx, cancel := context.WithCancel(over)
+	var owner sync.WaitGroup
+	owner.Go(func() { o.run(ctx) })
+	// A replacement takes seconds: after each burst of faults, there must be time for one.
+	for range 22 {
+		w.trouble(2*time.Second, exclusiveFaults)
+		_ = w.sleep(over, time.Duration(w.rng.Int64N(int64(6*time.Second))))
+		if w.rng.IntN(3) > 0 {
+			w.net.Mend()
+			w.calm()
+		}
+	}
+	cancel()
+	owner.Wait()
+	w.heal()
+	if !o.recovers() {
+		t.Errorf("no task runs 10 minutes after the last fault\n%s\n%s", strings.Join(w.story, "\n"), w.look())
+	}
+	for f, n := range w.faults {
+		all[f] += n
+	}
+	all[holdersSeen] += len(w.holders.spans)
+	all["leaders"] += int(w.terms.Load())
+	for _, n := range w.workers {
+		n.stop()
+		n.engine.Machine().KillWatchdog()
+	}
+	stop()
+	w.end()
+	return w
+}
+
+// simHolders is the history of a lock that each container takes for as long as it runs.
+type simHolders struct {
+	begin time.Time
+
+	mu    sync.Mutex
+	spans []simSpan // in the order of their starts
+}
+
+type simSpan struct {
+	task     string
+	on       *simWorker
+	from, to time.Duration // to is 0 while it runs
+}
+
+func (h *simHolders) record(on *simWorker, task string, running bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if running {
+		h.spans = append(h.spans, simSpan{task: task, on: on, from: time.Since(h.begin)})
+		return
+	}
+	for i := range h.spans {
+		if s := &h.spans[i]; s.task == task && s.to == 0 {
+			s.to = time.Since(h.begin)
+		}
+	}
+}
+
+// overlap describes two containers that ran at the same time; "" if there were none.
+func (h *simHolders) overlap() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i := 1; i < len(h.spans); i++ {
+		if a, b := h.spans[i-1], h.spans[i]; a.to == 0 || a.to > b.from {
+			return fmt.Sprintf("task %s started on %s at %s, while %s ran on %s from %s to %s", b.task, b.on.id, b.from, a.task, a.on.id, a.from, a.to)
+		}
+	}
+	return ""
+}
+
+// last returns the node on which a container started last; nil before the first.
+func (h *simHolders) last() *simWorker {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.spans) == 0 {
+		return nil
+	}
+	return h.spans[len(h.spans)-1].on
+}
+
+// simOwner changes the service and its nodes. Most of its requests fail, or have an unknown outcome.
+type simOwner struct {
+	w         *simWorld
+	rng       *rand.Rand
+	exclusive bool
+}
+
+const ownedService = "db"
+
+func (o *simOwner) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		o.change(ctx, o.rng.IntN(6))
+		_ = o.w.sleep(ctx, time.Duration(o.rng.Int64N(int64(15*time.Second))))
+	}
+}
+
+func (o *simOwner) spec() swarm.ServiceSpec {
+	s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: ownedService}}
+	s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: fmt.Sprint("good-", o.rng.IntN(100))}
+	if o.exclusive {
+		s.Labels = map[string]string{api.ExclusiveLabel: "true", api.LeaseLabel: []string{"2s", "2s", "3s", "6s"}[o.rng.IntN(4)]}
+	}
+	return s
+}
+
+// change makes one request of a kind; one that is not listed only makes sure that the service exists.
+func (o *simOwner) change(ctx context.Context, kind int) {
+	l := o.w.leader().alive()
+	if l == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	c := l.m.control
+	s, ok := l.m.store.View().Services.One(store.ByName, ownedService)
+	switch {
+	case !ok:
+		_, _ = serviceapi.Create(ctx, c, o.spec(), "")
+	case kind == 0:
+		o.w.tell("update: %v", serviceapi.Update(ctx, c, s.ID, serviceapi.UpdateRequest{Version: s.Version, Spec: o.spec()}))
+	case kind == 1:
+		o.w.tell("rollback: %v", serviceapi.Update(ctx, c, s.ID, serviceapi.UpdateRequest{Version: s.Version, Rollback: true}))
+	case kind == 2:
+		o.w.tell("remove and create: %v", serviceapi.Remove(ctx, c, s.ID))
+		_, _ = serviceapi.Create(ctx, c, o.spec(), "")
+	case kind == 3:
+		o.w.tell("drain: %v", o.drain(ctx, l, o.w.holders.last()))
+	case kind == 4:
+		o.w.tell("remove a node: %v", o.removeNode(ctx, l, o.w.holders.last()))
+	}
+}
+
+// drain makes all nodes but one active; those that were removed join again.
+func (o *simOwner) drain(ctx context.Context, l *simLife, drained *simWorker) error {
+	return l.m.store.Update(ctx, func(tx *store.Tx) error {
+		for _, n := range o.w.workers {
+			node := &api.Node{Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Addr: simAddr(n.id), Features: api.Features()}
+			if known, ok := tx.Nodes.Get(n.id); ok {
+				node = api.Clone(known)
+			}
+			node.Spec.Role, node.Spec.Availability = swarm.NodeRoleWorker, swarm.NodeAvailabilityActive
+			if n == drained {
+				node.Spec.Availability = swarm.NodeAvailabilityDrain
+			}
+			if err := tx.Put(node); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// removeNode does what "node rm --force" does, unless a node is missing already.
+func (o *simOwner) removeNode(ctx context.Context, l *simLife, n *simWorker) error {
+	if n == nil || l.m.store.View().Nodes.Len() < len(o.w.order)+len(o.w.workers) {
+		return o.drain(ctx, l, nil)
+	}
+	return l.m.store.Update(ctx, func(tx *store.Tx) error { return tx.Delete(api.KindNode, n.id) })
+}
+
+// recovers reports whether the service's task comes to run, both for the managers and on its node.
+func (o *simOwner) recovers() bool {
+	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); _ = o.w.sleep(o.w.over, time.Second) {
+		l := o.w.leader().alive()
+		if l == nil {
+			continue
+		}
+		o.change(o.w.over, -1)
+		for t := range l.m.store.View().Tasks.All() {
+			if n := o.w.holders.last(); n != nil && t.Expected() && t.Status.State == swarm.TaskStateRunning && n.engine.running()[t.ID] {
+				return true
+			}
+		}
+	}
+	return false
+}
