@@ -65,9 +65,29 @@ func TestNotExclusive(t *testing.T) {
 	}
 }
 
-const holdersSeen = "containers"
+// TestRenewalNeedsQuorum: a leader renews nothing from the moment that it is cut off, although it
+// takes itself for the leader a little longer.
+func TestRenewalNeedsQuorum(t *testing.T) {
+	seeds(t, 1, 1, func(t *testing.T, seed uint64, dir string) {
+		w, end := exclusiveWorld(t, seed, dir)
+		defer end()
+		if !(&simOwner{w: w, rng: w.rng, exclusive: true}).recovers() {
+			t.Fatal("no task runs")
+		}
+		leader, holder := w.leader(), w.holders.spans[0]
+		renew := func() []string { return leader.alive().m.renewLeases(w.over, holder.on.id, []string{holder.task}) }
+		if len(renew()) != 1 {
+			t.Error("the lease is not renewed with a quorum")
+		}
+		w.split([]*simHost{leader})
+		if len(renew()) != 0 {
+			t.Error("the lease is renewed without a quorum")
+		}
+	})
+}
 
-func runExclusive(t *testing.T, seed uint64, dir string, exclusive bool, all map[string]int) *simWorld {
+// exclusiveWorld returns three managers and three workers that keep leases.
+func exclusiveWorld(t *testing.T, seed uint64, dir string) (_ *simWorld, end func()) {
 	over, stop := context.WithCancel(context.Background())
 	w := &simWorld{
 		t: t, seed: seed, dir: dir, rng: rand.New(rand.NewPCG(seed, 0)),
@@ -77,14 +97,29 @@ func runExclusive(t *testing.T, seed uint64, dir string, exclusive bool, all map
 	}
 	w.found(3)
 	w.withWorkers(3)
+	return w, func() {
+		for _, n := range w.workers {
+			n.stop()
+			n.engine.Machine().KillWatchdog()
+		}
+		stop()
+		w.end()
+	}
+}
+
+const holdersSeen = "containers"
+
+func runExclusive(t *testing.T, seed uint64, dir string, exclusive bool, all map[string]int) *simWorld {
+	w, end := exclusiveWorld(t, seed, dir)
+	defer end()
 	o := &simOwner{w: w, rng: rand.New(rand.NewPCG(seed, 1)), exclusive: exclusive}
-	ctx, cancel := context.WithCancel(over)
+	ctx, cancel := context.WithCancel(w.over)
 	var owner sync.WaitGroup
 	owner.Go(func() { o.run(ctx) })
 	// A replacement takes seconds: after each burst of faults, there must be time for one.
 	for range 22 {
 		w.trouble(2*time.Second, exclusiveFaults)
-		_ = w.sleep(over, time.Duration(w.rng.Int64N(int64(6*time.Second))))
+		_ = w.sleep(w.over, time.Duration(w.rng.Int64N(int64(6*time.Second))))
 		if w.rng.IntN(3) > 0 {
 			w.net.Mend()
 			w.calm()
@@ -101,12 +136,6 @@ func runExclusive(t *testing.T, seed uint64, dir string, exclusive bool, all map
 	}
 	all[holdersSeen] += len(w.holders.spans)
 	all["leaders"] += int(w.terms.Load())
-	for _, n := range w.workers {
-		n.stop()
-		n.engine.Machine().KillWatchdog()
-	}
-	stop()
-	w.end()
 	return w
 }
 

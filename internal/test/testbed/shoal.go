@@ -119,6 +119,11 @@ func (h *Host) ShoalRunning() (bool, error) { return h.running(isShoal) }
 // PID on the host.
 func (h *Host) ShoalPID() (int, error) { return h.pidOf("shoal daemons", isShoal) }
 
+// WatchdogPID returns the PID of the process that watches the leases of exclusive tasks.
+func (h *Host) WatchdogPID() (int, error) {
+	return h.pidOf("watchdogs", func(argv []string) bool { return len(argv) > 2 && argv[1] == "system" && argv[2] == "watchdog" })
+}
+
 // EnginePID returns the engine's PID on this machine.
 func (h *Host) EnginePID() (int, error) { return h.pidOf("engines", isEngine) }
 

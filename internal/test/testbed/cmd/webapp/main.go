@@ -1,7 +1,8 @@
 // Command webapp is the test image's server. `webapp` serves, and `webapp
 // healthcheck` checks the health of the running server. `webapp get URL`, `webapp wait URL` and
 // `webapp ask HOST:PORT TEXT` are HTTP and UDP clients for tests that need a
-// client inside a container; `webapp talk` sends many requests at once.
+// client inside a container; `webapp talk` sends many requests at once, and `webapp hold DIR`
+// keeps a file locked.
 package main
 
 import (
@@ -45,8 +46,10 @@ func run() error {
 		return webapp.Ask(ctx, os.Stdout, args[1], args[2])
 	case args[0] == "talk" && len(args) == 1:
 		return webapp.Talk(ctx, os.Stdin, os.Stdout)
+	case args[0] == "hold" && len(args) == 2:
+		return webapp.Hold(args[1], cfg.Task)
 	}
-	return fmt.Errorf("usage: webapp [healthcheck | get URL | wait URL | ask HOST:PORT TEXT | talk], not %q", os.Args[1:])
+	return fmt.Errorf("usage: webapp [healthcheck | get URL | wait URL | ask HOST:PORT TEXT | talk | hold DIR], not %q", os.Args[1:])
 }
 
 func serve(ctx context.Context, cfg webapp.Config) error {
