@@ -17,6 +17,7 @@ conntrack conntrack
 /usr/bin/busybox busybox-static
 ps procps
 curl curl
+sshd openssh-server
 cc tcc gcc
 /usr/lib/python3/dist-packages/docker/__init__.py python3-docker'
 

@@ -1,0 +1,87 @@
+package backupservers
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/aws/smithy-go/aws-http-auth/credentials"
+	"github.com/aws/smithy-go/aws-http-auth/sigv4"
+	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"shoal/task/volume/target"
+)
+
+const bucket, accessKey, secretKey = "backups", "test-access-key", "test-secret-key"
+
+// S3 starts an S3 server with one bucket at an address such as 127.0.0.1:0.
+//
+// It is gofakes3, which keeps objects in memory, behind a check of signatures. If SHOAL_VERSITYGW
+// names the program of github.com/versity/versitygw, it is that server, which is made for
+// production, but takes minutes to build.
+func S3(t testing.TB, address string) target.Config {
+	t.Helper()
+	listener, err := net.Listen("tcp", address)
+	check(t, err)
+	if program := os.Getenv("SHOAL_VERSITYGW"); program != "" {
+		check(t, listener.Close())
+		startVersity(t, program, listener.Addr().String())
+	} else {
+		objects := s3mem.New()
+		check(t, objects.CreateBucket(bucket))
+		server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: signed(gofakes3.New(objects).Server())}}
+		server.Start()
+		t.Cleanup(server.Close)
+	}
+	return target.Config{URL: "s3://" + bucket + "/shoal", S3Endpoint: "http://" + listener.Addr().String(), S3AccessKey: accessKey, S3SecretKey: secretKey}
+}
+
+// signed refuses requests whose signature does not match the request as it arrived.
+func signed(next http.Handler) http.Handler {
+	signer := sigv4.New(func(o *v4.SignerOptions) { o.DisableDoublePathEscape = true })
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		at, timeErr := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
+		sum, sumErr := hex.DecodeString(r.Header.Get("X-Amz-Content-Sha256"))
+		want := r.Clone(r.Context())
+		err := signer.SignRequest(&sigv4.SignRequestInput{
+			Request: want, PayloadHash: sum, Time: at, Service: "s3", Region: "us-east-1",
+			Credentials: credentials.Credentials{AccessKeyID: accessKey, SecretAccessKey: secretKey},
+		})
+		if cmp.Or(timeErr, sumErr, err) != nil || want.Header.Get("Authorization") != r.Header.Get("Authorization") {
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprint(w, "<Error><Code>SignatureDoesNotMatch</Code></Error>")
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func startVersity(t testing.TB, program, address string) {
+	dir := t.TempDir()
+	check(t, os.Mkdir(filepath.Join(dir, bucket), 0o700))
+	cmd := exec.CommandContext(t.Context(), program, "--quiet", "--port", address, "--access", accessKey, "--secret", secretKey, "posix", dir)
+	cmd.Stderr = t.Output()
+	check(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
+	for tick, timeout := time.Tick(20*time.Millisecond), time.After(30*time.Second); ; {
+		select {
+		case <-timeout:
+			t.Fatalf("%s does not listen at %s", program, address)
+		case <-tick:
+			if conn, err := net.Dial("tcp", address); err == nil {
+				conn.Close()
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,123 @@
+// Package backupservers starts the servers that backups go to, for tests. They end with the test.
+package backupservers
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rand"
+	"encoding/pem"
+	"net"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"shoal/task/volume/target"
+)
+
+const sshd = "/usr/sbin/sshd"
+
+// SSHServer is OpenSSH's server. It offers only SFTP, to the current user.
+type SSHServer struct {
+	Config   target.Config // without a host key
+	Address  string
+	Dir      string   // the target's directory
+	HostKeys []string // Ed25519 and ECDSA
+}
+
+// SSH starts an SSH server at an address such as 127.0.0.1:0.
+func SSH(t testing.TB, address string) SSHServer {
+	t.Helper()
+	if _, err := os.Stat(sshd); err != nil {
+		t.Fatalf("%v: run scripts/setup.sh", err)
+	}
+	if os.Geteuid() == 0 { // sshd needs it, and only its service creates it
+		check(t, os.MkdirAll("/run/sshd", 0o755))
+	}
+	me, err := user.Current()
+	check(t, err)
+	_, userKey, _ := ed25519.GenerateKey(nil)
+	_, edKey, _ := ed25519.GenerateKey(nil)
+	ecKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	check(t, err)
+
+	etc := t.TempDir()
+	write := func(name string, data []byte) string {
+		check(t, os.WriteFile(filepath.Join(etc, name), data, 0o600))
+		return filepath.Join(etc, name)
+	}
+	listener, err := net.Listen("tcp", address)
+	check(t, err)
+	s := SSHServer{Address: listener.Addr().String(), Dir: t.TempDir()}
+	private, public := encodeKey(t, userKey)
+	s.Config = target.Config{URL: "ssh://" + me.Username + "@" + s.Address + s.Dir, SSHKey: private}
+	config := "AuthorizedKeysFile " + write("authorized_keys", []byte(public)) + `
+AuthenticationMethods publickey
+StrictModes no
+DisableForwarding yes
+Subsystem sftp internal-sftp
+ForceCommand internal-sftp
+`
+	for i, key := range []crypto.PrivateKey{edKey, ecKey} {
+		private, public := encodeKey(t, key)
+		config += "HostKey " + write("host"+strconv.Itoa(i), private) + "\n"
+		s.HostKeys = append(s.HostKeys, public)
+	}
+	serveEach(t, listener, sshd, "-i", "-f", write("sshd_config", []byte(config)))
+	return s
+}
+
+// serveEach runs a program for each connection, as inetd does. So the port is open from the start,
+// and no other process can take it.
+func serveEach(t testing.TB, listener net.Listener, program string, args ...string) {
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			wg.Go(func() {
+				defer conn.Close()
+				socket, err := conn.(*net.TCPConn).File()
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				defer socket.Close()
+				// The program's children have the socket, too, and end when it is shut down.
+				defer conn.(*net.TCPConn).CloseRead()
+				cmd := exec.CommandContext(t.Context(), program, args...)
+				cmd.Stdin, cmd.Stdout = socket, socket
+				_ = cmd.Run() // it fails whenever a client disconnects abruptly
+			})
+		}
+	})
+	t.Cleanup(func() {
+		listener.Close()
+		wg.Wait()
+	})
+}
+
+func encodeKey(t testing.TB, key crypto.PrivateKey) (private []byte, public string) {
+	block, err := ssh.MarshalPrivateKey(key, "")
+	check(t, err)
+	signer, err := ssh.NewSignerFromKey(key)
+	check(t, err)
+	return pem.EncodeToMemory(block), strings.TrimSpace(string(ssh.MarshalAuthorizedKey(signer.PublicKey())))
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,166 @@
+// Package target stores objects where backups go: in a directory, on an SSH host, or in S3.
+// Every call ends, also if the link is cut, and is repeated after failures that may pass.
+package target
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+)
+
+const (
+	attempts     = 4
+	firstBackoff = 500 * time.Millisecond // then 2 s and 8 s
+	// callTimeout ends a call to a server that keeps the connection alive but never answers.
+	callTimeout = 30 * time.Minute
+	// cancelTimeout is how long a canceled call may take to clean up.
+	cancelTimeout = 2 * time.Second
+)
+
+// Object is an entry of a folder.
+type Object struct {
+	Name     string // without the folder; that of a subfolder ends with "/"
+	Size     int64
+	Modified time.Time // by the target's clock
+}
+
+// backend makes one attempt at each operation of Target.
+type backend interface {
+	open(ctx context.Context) error
+	put(ctx context.Context, name string, data []byte) error
+	get(ctx context.Context, name string, offset, length int64) ([]byte, error)
+	list(ctx context.Context, folder string) ([]Object, error)
+	delete(ctx context.Context, name string) error
+	close() error
+}
+
+// transient marks an error after which another attempt may succeed.
+type transient struct{ error }
+
+func (t transient) Unwrap() error { return t.error }
+
+// Target is an open target. It is safe for concurrent use. Names are relative paths with slashes.
+type Target struct {
+	url     string
+	backend backend
+	backoff time.Duration
+}
+
+// Open connects to a target, and checks that its directory or bucket exists. It creates neither,
+// so that a mistyped path or a missing mount does not fill another disk.
+func Open(ctx context.Context, c Config) (*Target, error) {
+	return open(ctx, c, stallTimeout, firstBackoff)
+}
+
+func open(ctx context.Context, c Config, dialer stallDialer, backoff time.Duration) (*Target, error) {
+	b, err := c.backend(dialer)
+	if err != nil {
+		return nil, err
+	}
+	t := &Target{url: c.URL, backend: b, backoff: backoff}
+	if _, err := call(ctx, t, "open", ".", 0, func(ctx context.Context) (any, error) { return nil, b.open(ctx) }); err != nil {
+		return nil, errors.Join(err, b.close())
+	}
+	return t, nil
+}
+
+// HostKey returns the key of the SSH host for Config.SSHHostKey, or "" for other targets.
+func (t *Target) HostKey() string {
+	if s, ok := t.backend.(*sshHost); ok {
+		return s.authorizedKey()
+	}
+	return ""
+}
+
+// Close closes the target's connections.
+func (t *Target) Close() error { return t.backend.close() }
+
+// Put creates or replaces an object atomically, and returns once it is on disk. An interrupted Put
+// may leave an object whose name begins with a dot in the same folder. Put may still read data after
+// it returned, so the caller must not change it.
+func (t *Target) Put(ctx context.Context, name string, data []byte) error {
+	_, err := call(ctx, t, "write", name, int64(len(data)), func(ctx context.Context) (any, error) {
+		return nil, t.backend.put(ctx, name, data)
+	})
+	return err
+}
+
+// Get returns length bytes of an object from offset, or fewer if it ends before. The error for a
+// missing object is fs.ErrNotExist.
+func (t *Target) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	return call(ctx, t, "read", name, length, func(ctx context.Context) ([]byte, error) {
+		if offset < 0 || length <= 0 {
+			return nil, fmt.Errorf("invalid range of %d bytes at %d", length, offset)
+		}
+		return t.backend.get(ctx, name, offset, length)
+	})
+}
+
+// List returns the entries of a folder in any order. A missing folder has none.
+func (t *Target) List(ctx context.Context, folder string) ([]Object, error) {
+	return call(ctx, t, "list", folder, 0, func(ctx context.Context) ([]Object, error) {
+		return t.backend.list(ctx, folder)
+	})
+}
+
+// Delete removes an object, if it exists.
+func (t *Target) Delete(ctx context.Context, name string) error {
+	_, err := call(ctx, t, "remove", name, 0, func(ctx context.Context) (any, error) {
+		return nil, t.backend.delete(ctx, name)
+	})
+	return err
+}
+
+// call runs an operation that transfers up to size bytes, and repeats it after transient errors.
+func call[T any](ctx context.Context, t *Target, verb, name string, size int64, op func(context.Context) (T, error)) (result T, err error) {
+	if !fs.ValidPath(name) {
+		return result, fmt.Errorf("target %s: invalid object name %q", t.url, name)
+	}
+	timeout := callTimeout + limitedTime(ctx, size)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %s", timeout))
+	defer cancel()
+	for n, backoff := 1, t.backoff; ctx.Err() == nil; n, backoff = n+1, backoff*4 {
+		if result, err = attempt(ctx, op); err == nil {
+			return result, nil
+		}
+		if n == attempts || !errors.As(err, new(transient)) {
+			break
+		}
+		select {
+		case <-time.After(backoff):
+		case <-ctx.Done():
+		}
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	if name != "." {
+		err = fmt.Errorf("%s %s: %w", verb, name, err)
+	}
+	return result, fmt.Errorf("target %s: %w", t.url, err)
+}
+
+// attempt runs op, and abandons it soon after ctx ends: nothing interrupts a system call on a
+// network file system whose server is unreachable.
+func attempt[T any](ctx context.Context, op func(context.Context) (T, error)) (T, error) {
+	var result, none T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = op(ctx)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-done:
+		return result, err
+	case <-time.After(cancelTimeout):
+		return none, ctx.Err()
+	}
+}
