@@ -1,0 +1,104 @@
+package tree
+
+import (
+	"context"
+	"io"
+	"os"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"shoal/task/volume/tree/treetest"
+)
+
+var must = treetest.Must
+
+// memory stores chunks by their hashes, as a backup does.
+type memory struct {
+	chunks map[Hash][]byte
+	paths  []string // of all calls of store
+	bytes  int
+}
+
+func newMemory() *memory { return &memory{chunks: map[Hash][]byte{}} }
+
+func (m *memory) store(_ context.Context, c *Content) (extents []Extent, _ error) {
+	m.paths = append(m.paths, c.Path)
+	for i, r := range c.Changed {
+		data, err := io.ReadAll(c.Open(i))
+		if err != nil {
+			return nil, err
+		}
+		m.bytes += len(data)
+		for chunk := range slices.Chunk(data, 10_000) {
+			m.chunks[Sum(chunk)] = chunk
+			extents = append(extents, Extent{Range{r.Offset, int64(len(chunk))}, Sum(chunk)})
+			r.Offset += int64(len(chunk))
+		}
+	}
+	return extents, nil
+}
+
+func (m *memory) restore(t treetest.T, dir string, files []File) {
+	d, err := Open(dir)
+	must(t, err)
+	defer d.Close()
+	for _, f := range files {
+		if f.Kind == Regular {
+			out, err := d.Create(f.Path)
+			must(t, err)
+			for _, e := range f.Extents {
+				_, err := out.WriteAt(m.chunks[e.Hash], e.Offset)
+				must(t, err)
+			}
+			must(t, out.Close())
+		}
+		if f.Kind != Directory {
+			must(t, d.Put(&f.Entry))
+		}
+	}
+	for _, f := range slices.Backward(files) {
+		if f.Kind == Directory {
+			must(t, d.Put(&f.Entry))
+		}
+	}
+}
+
+// pauseWith returns a pause that runs before at its start, and after at its end.
+func pauseWith(before, after func()) PauseFunc {
+	return func(context.Context) (func() error, error) {
+		before()
+		return func() error { after(); return nil }, nil
+	}
+}
+
+func TestCaptureIsTheTreeDuringThePause(t *testing.T) {
+	treetest.NeedRoot(t)
+	base := t.TempDir()
+	rapid.Check(t, func(t *rapid.T) {
+		src, dst, m := base+"/src", base+"/dst", newMemory()
+		must(t, os.RemoveAll(src), os.Mkdir(src, 0o755))
+		var known []File
+		for range 3 {
+			var want []string
+			treetest.Mutate(t, src)
+			s, err := Capture(t.Context(), src, Options{Known: known, Store: m.store, SpoolDir: base, Pause: pauseWith(
+				func() { treetest.Mutate(t, src); want = treetest.Describe(t, src) },
+				func() { treetest.Mutate(t, src) },
+			)})
+			must(t, err, os.RemoveAll(dst), os.Mkdir(dst, 0o700))
+			known = nil
+			for _, f := range s.Files {
+				d := Decoder{Rest: AppendExtents(AppendStamp(AppendEntry(nil, &f.Entry), f.Stamp), f.Extents)}
+				known = append(known, File{d.Entry(), d.Stamp(), d.Extents()})
+				must(t, d.Err)
+			}
+			if !slices.IsSortedFunc(known, func(a, b File) int { return ComparePaths(a.Path, b.Path) }) {
+				t.Fatalf("out of order: %v", known)
+			}
+			m.restore(t, dst, known)
+			treetest.Same(t, dst, want)
+		}
+	})
+}

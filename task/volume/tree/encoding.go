@@ -1,0 +1,159 @@
+package tree
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+)
+
+// Limits of extended attributes. The first two are the kernel's.
+const (
+	maxXattrName  = 255
+	maxXattrValue = 64 << 10
+	maxXattrs     = 512 << 10 // all names and values of one file
+)
+
+// MaxEntry is more than the encoding of any entry that Capture returns.
+const MaxEntry = 1 << 20
+
+// AppendString appends s with its length.
+func AppendString(b []byte, s string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+// AppendEntry appends the encoding of e: about 25 bytes and the path.
+func AppendEntry(b []byte, e *Entry) []byte {
+	b = AppendString(AppendString(b, e.Path), e.Target)
+	for _, n := range [...]uint64{uint64(e.Kind), uint64(e.Mode), uint64(e.UID), uint64(e.GID), uint64(e.Mtime), uint64(e.Size), e.Device, uint64(len(e.Xattrs))} {
+		b = binary.AppendUvarint(b, n)
+	}
+	for _, x := range e.Xattrs {
+		b = AppendString(AppendString(b, x.Name), string(x.Value))
+	}
+	return b
+}
+
+// AppendStamp appends the encoding of s.
+func AppendStamp(b []byte, s Stamp) []byte {
+	for _, n := range [...]uint64{s.Inode, uint64(s.Size), uint64(s.Mtime), uint64(s.Ctime)} {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
+}
+
+// AppendExtents appends the encoding of sorted extents: about 20 bytes for each.
+func AppendExtents(b []byte, extents []Extent) []byte {
+	b = binary.AppendUvarint(b, uint64(len(extents)))
+	var end int64
+	for _, e := range extents {
+		b = binary.AppendUvarint(b, uint64(e.Offset-end))
+		b = append(binary.AppendUvarint(b, uint64(e.Length)), e.Hash[:]...)
+		end = e.End()
+	}
+	return b
+}
+
+// Decoder reads what the Append functions wrote. It allocates in proportion to its input,
+// and its results do not refer to that input. After an error, the results mean nothing:
+// check Err before using them.
+type Decoder struct {
+	Rest []byte // not read yet
+	Err  error  // the first error
+}
+
+var errShort = errors.New("a record ends too early")
+
+func (d *Decoder) fail(err error) {
+	if d.Err == nil && err != nil {
+		d.Rest, d.Err = nil, err
+	}
+}
+
+// Uint reads a number of binary.AppendUvarint, which must not be above limit.
+func (d *Decoder) Uint(field string, limit uint64) uint64 {
+	n, size := binary.Uvarint(d.Rest)
+	switch {
+	case size <= 0:
+		d.fail(errShort)
+	case n > limit:
+		d.fail(fmt.Errorf("%s is %d, but at most %d is possible", field, n, limit))
+	default:
+		d.Rest = d.Rest[size:]
+		return n
+	}
+	return 0
+}
+
+// Size reads a size or an offset. The sum of two cannot overflow.
+func (d *Decoder) Size(field string) int64 { return int64(d.Uint(field, math.MaxInt64/2)) }
+
+func (d *Decoder) time() int64 { return int64(d.Uint("time", math.MaxUint64)) }
+
+func (d *Decoder) take(n uint64) (b []byte) {
+	if n > uint64(len(d.Rest)) {
+		d.fail(errShort)
+		return nil
+	}
+	b, d.Rest = d.Rest[:n], d.Rest[n:]
+	return b
+}
+
+// String reads a string of at most limit bytes.
+func (d *Decoder) String(field string, limit uint64) string {
+	return string(d.take(d.Uint(field, limit)))
+}
+
+// Path reads a string that CheckPath accepts.
+func (d *Decoder) Path() string {
+	path := d.String("a path's length", MaxPath)
+	d.fail(CheckPath(path))
+	return path
+}
+
+// Entry reads an entry.
+func (d *Decoder) Entry() Entry {
+	e := Entry{
+		Path:   d.Path(),
+		Target: d.String("a link's length", MaxPath),
+		Kind:   Kind(d.Uint("kind", uint64(BlockDevice))),
+		Mode:   uint32(d.Uint("mode", 0o7777)),
+		UID:    uint32(d.Uint("owner", math.MaxUint32)),
+		GID:    uint32(d.Uint("group", math.MaxUint32)),
+		Mtime:  d.time(),
+		Size:   d.Size("size"),
+		Device: d.Uint("device", math.MaxUint64),
+	}
+	for n := d.Uint("number of attributes", maxXattrs/8); n > 0 && d.Err == nil; n-- {
+		name := d.String("length of an attribute's name", maxXattrName)
+		e.Xattrs = append(e.Xattrs, Xattr{name, bytes.Clone(d.take(d.Uint("an attribute's length", maxXattrValue)))})
+	}
+	if e.Kind == 0 || e.Path == Root && e.Kind != Directory {
+		d.fail(fmt.Errorf("%q cannot be of kind %d", e.Path, e.Kind))
+	}
+	if e.Kind == Hardlink {
+		d.fail(CheckPath(e.Target))
+	}
+	return e
+}
+
+// Stamp reads a stamp.
+func (d *Decoder) Stamp() Stamp {
+	return Stamp{d.Uint("inode", math.MaxUint64), d.Size("size"), d.time(), d.time()}
+}
+
+// Extents reads sorted extents.
+func (d *Decoder) Extents() []Extent {
+	extents := make([]Extent, d.Uint("number of extents", uint64(len(d.Rest)/len(Hash{}))))
+	var end int64
+	for i := range extents {
+		e := &extents[i]
+		e.Range = Range{end + d.Size("offset"), int64(d.Uint("an extent's length", MaxExtent))}
+		copy(e.Hash[:], d.take(uint64(len(e.Hash))))
+		if end = e.End(); e.Length == 0 || end < 0 || end > math.MaxInt64/2 {
+			d.fail(fmt.Errorf("an extent of %d bytes at %d is impossible", e.Length, e.Offset))
+		}
+	}
+	return extents
+}

@@ -1,0 +1,67 @@
+package tree
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	minClone   = 1 << 20  // a smaller file is compared sooner than it is flushed and cloned
+	cloneAlign = 64 << 10 // a multiple of the block size of file systems with reflinks
+)
+
+// spool keeps what changed until the pause is over. It is one file without a name, so
+// it needs one descriptor for any number of files, and a crash leaves nothing behind.
+type spool struct {
+	file *os.File
+	end  int64
+}
+
+func newSpool(dir string) (*spool, error) {
+	dir = cmp.Or(dir, os.TempDir())
+	f, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
+	if err != nil { // not every file system has O_TMPFILE
+		if f, err = os.CreateTemp(dir, "spool"); err != nil {
+			return nil, fmt.Errorf("create a spool file: %w", err)
+		}
+		_ = os.Remove(f.Name()) // the file works just as well with a name
+	}
+	return &spool{file: f}, nil
+}
+
+// clone moves c to a reflink of its file, and reports whether the file system can do that.
+func (s *spool) clone(c *Content) bool {
+	at := (s.end + cloneAlign - 1) / cloneAlign * cloneAlign
+	if c.Size < minClone || unix.IoctlFileCloneRange(int(s.file.Fd()), &unix.FileCloneRange{Src_fd: int64(c.source.Fd()), Dest_offset: uint64(at)}) != nil {
+		return false
+	}
+	c.source, c.base, s.end = s.file, at, at+c.Size
+	return true
+}
+
+// copy moves c to a copy of its changed ranges.
+func (s *spool) copy(ctx context.Context, c *Content) error {
+	buf := getBuffer(readSize)
+	defer buffers.Put(buf)
+	starts := make([]int64, len(c.Changed))
+	for i, r := range c.Changed {
+		starts[i] = s.end
+		for data, end := c.Open(i), s.end+r.Length; s.end < end; {
+			part := (*buf)[:min(end-s.end, readSize)]
+			if _, err := io.ReadFull(data, part); err != nil || ctx.Err() != nil {
+				return cmp.Or(err, context.Cause(ctx))
+			}
+			if _, err := s.file.WriteAt(part, s.end); err != nil {
+				return fmt.Errorf("spool: %w", err)
+			}
+			s.end += int64(len(part))
+		}
+	}
+	c.source, c.spooled = s.file, starts
+	return nil
+}

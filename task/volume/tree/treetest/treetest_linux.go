@@ -1,0 +1,174 @@
+// Package treetest makes and compares directory trees for tests. It does not use package
+// tree, so that a mistake there cannot hide itself. It needs root.
+package treetest
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+	"pgregory.net/rapid"
+)
+
+// T is what testing.T and rapid.T share.
+type T interface {
+	Helper()
+	Fatal(...any)
+}
+
+// Must ends the test if there is an error.
+func Must(t T, errs ...error) {
+	t.Helper()
+	for _, err := range errs {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// NeedRoot skips the test for other users.
+func NeedRoot(t testing.TB) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+}
+
+// Tmpfs returns a new file system of a size such as "8m".
+func Tmpfs(t testing.TB, size string) string {
+	NeedRoot(t)
+	dir := t.TempDir()
+	Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
+	t.Cleanup(func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	return dir
+}
+
+// Bytes returns n bytes that depend only on the seed.
+func Bytes(seed byte, n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b) // never fails
+	return b
+}
+
+// Describe returns a line for each file below dir, with all that a copy must keep.
+func Describe(t T, dir string) []string {
+	t.Helper()
+	var lines []string
+	first := map[uint64]string{}
+	buf := make([]byte, 64<<10)
+	Must(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		st, name := info.Sys().(*syscall.Stat_t), strings.TrimPrefix(path, dir)
+		if _, ok := first[st.Ino]; !ok {
+			first[st.Ino] = name
+		}
+		target, _ := os.Readlink(path) // empty for other kinds
+		line := fmt.Sprintf("%q is %q %o %d:%d %d dev=%d %q", name, first[st.Ino], st.Mode, st.Uid, st.Gid, st.Mtim.Nano(), st.Rdev, target)
+		if info.Mode().IsRegular() {
+			data, err := os.ReadFile(path)
+			Must(t, err)
+			line += fmt.Sprintf(" %d bytes %.8x", len(data), sha256.Sum256(data))
+		}
+		n, err := unix.Llistxattr(path, buf)
+		Must(t, err)
+		for _, attr := range slices.Sorted(strings.FieldsFuncSeq(string(buf[:n]), func(r rune) bool { return r == 0 })) {
+			n, err := unix.Lgetxattr(path, attr, buf)
+			Must(t, err)
+			line += fmt.Sprintf(" %s=%x", attr, buf[:n])
+		}
+		lines = append(lines, line)
+		return nil
+	}))
+	return lines
+}
+
+// Same ends the test unless dir is what Describe once returned.
+func Same(t T, dir string, want []string) {
+	t.Helper()
+	if got := Describe(t, dir); !slices.Equal(got, want) {
+		t.Fatal(fmt.Sprintf("%s has\n%s\nwant\n%s", dir, strings.Join(got, "\n"), strings.Join(want, "\n")))
+	}
+}
+
+const (
+	// acl lets the owner and user 7 read and write.
+	acl = "\x02\x00\x00\x00\x01\x00\x06\x00\xff\xff\xff\xff\x02\x00\x06\x00\x07\x00\x00\x00\x04\x00\x00\x00\xff\xff\xff\xff\x10\x00\x06\x00\xff\xff\xff\xff\x20\x00\x00\x00\xff\xff\xff\xff"
+	// capability is cap_net_bind_service=ep.
+	capability = "\x01\x00\x00\x02\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+)
+
+// Mutate makes a few random changes below dir. There are few names, so that changes meet.
+// Changes that are impossible, such as a hard link to a directory, fail unnoticed.
+func Mutate(t *rapid.T, dir string) {
+	number := func(limit int) int { return rapid.IntRange(0, limit).Draw(t, "number") }
+	path := func() string {
+		return filepath.Join(dir, filepath.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"a", "a-\xff", "b"}), 1, 2).Draw(t, "path")...))
+	}
+	vacate := func(p string) string {
+		if os.MkdirAll(filepath.Dir(p), 0o755) != nil {
+			_, _ = os.Remove(filepath.Dir(p)), os.Mkdir(filepath.Dir(p), 0o755)
+		}
+		_ = os.RemoveAll(p)
+		return p
+	}
+	edit := func(p string, change func(*os.File) error) error {
+		if info, err := os.Lstat(p); err != nil || !info.Mode().IsRegular() {
+			vacate(p)
+		}
+		f, err := os.OpenFile(p, os.O_WRONLY|os.O_CREATE, 0o644)
+		Must(t, err)
+		defer f.Close()
+		return change(f)
+	}
+	write := func(p string) error {
+		return edit(p, func(f *os.File) error {
+			_, err := f.WriteAt(Bytes(byte(number(255)), 1+number(40)*1999), int64(number(40)*3001))
+			return err
+		})
+	}
+	changes := []func(p string) error{
+		write, write, write,
+		func(p string) error { return os.Link(path(), vacate(p)) },
+		func(p string) error { _ = write(p); return os.Link(p, vacate(path())) },
+		func(p string) error { return os.Rename(p, path()) },
+		func(p string) error {
+			return edit(p, func(f *os.File) error { return f.Truncate(int64(number(50) * 4001)) })
+		},
+		func(p string) error {
+			return edit(p, func(f *os.File) error {
+				return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(number(20)<<12), int64(1+number(9))<<12)
+			})
+		},
+		func(p string) error { vacate(p); return nil },
+		func(p string) error { return os.Mkdir(vacate(p), 0o700) },
+		func(p string) error { return os.Symlink(fmt.Sprint("nowhere/\xfe", number(2)), vacate(p)) },
+		func(p string) error {
+			return unix.Mknod(vacate(p), []uint32{unix.S_IFIFO, unix.S_IFSOCK, unix.S_IFCHR, unix.S_IFBLK}[number(3)]|0o640, int(unix.Mkdev(240, 9)))
+		},
+		func(p string) error { return unix.Chmod(p, uint32(number(0o7777))) },
+		func(p string) error { return os.Lchown(p, number(3), number(3)) },
+		func(p string) error { return unix.Lsetxattr(p, "trusted.x", Bytes(1, number(9)), 0) },
+		func(p string) error { return unix.Lremovexattr(p, "trusted.x") },
+		func(p string) error { return unix.Lsetxattr(p, "security.capability", []byte(capability), 0) },
+		func(p string) error { return unix.Lsetxattr(p, "system.posix_acl_access", []byte(acl), 0) },
+		func(p string) error {
+			return unix.Lsetxattr(filepath.Dir(p), "system.posix_acl_default", []byte(acl), 0)
+		},
+		func(p string) error {
+			at := unix.NsecToTimespec(int64(number(9)-3) * 1_000_000_007)
+			return unix.UtimesNanoAt(unix.AT_FDCWD, p, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW)
+		},
+	}
+	for range number(8) {
+		_ = changes[rapid.Uint64().Draw(t, "change")*0x9e3779b97f4a7c15>>32%uint64(len(changes))](path())
+	}
+}
