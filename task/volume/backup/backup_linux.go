@@ -1,0 +1,170 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"shoal/task/volume/target"
+	"shoal/task/volume/tree"
+)
+
+// BackupOptions are the options of one backup. All are optional.
+type BackupOptions struct {
+	Pause    tree.PauseFunc // nil if nothing writes to the directory
+	SpoolDir string         // see tree.Options
+	Limit    int64          // bytes per second
+	Progress func(Stats)    // called up to five times a second; it must not block
+	Node     string         // for the snapshot's record, like Labels
+	Labels   map[string]string
+}
+
+// Backup stores dir as a new snapshot. It reads only files that changed since the last one, and
+// sends only chunks that the repository lacks.
+func (r *Repository) Backup(ctx context.Context, dir string, o BackupOptions) (Snapshot, Stats, error) {
+	ctx = target.WithLimit(ctx, o.Limit)
+	if err := r.mayWrite(ctx); err != nil {
+		return Snapshot{}, Stats{}, err
+	}
+	l, err := r.lock(ctx, useLock)
+	if err != nil {
+		return Snapshot{}, Stats{}, err
+	}
+	defer l.release(ctx)
+	b := &backup{Repository: r, meter: meter{progress: o.Progress}, chunks: map[place]*chunkID{}}
+	b.record.Node, b.record.Labels = o.Node, o.Labels
+	if err := b.run(ctx, dir, o); err != nil {
+		return Snapshot{}, b.meter.stats, err
+	}
+	if err := r.commit(ctx, l, b.record); err != nil {
+		return Snapshot{}, b.meter.stats, err
+	}
+	return b.record.Snapshot, b.meter.stats, nil
+}
+
+// backup is one run of Backup.
+type backup struct {
+	*Repository
+	meter    meter
+	index    *index
+	splitter *splitter
+	chunks   map[place]*chunkID
+	record   record
+}
+
+// place identifies an extent. Its hash alone must not: it is easy to make a file with that of another.
+type place struct {
+	path   string
+	extent tree.Extent
+}
+
+// run stores everything but the record.
+func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err error) {
+	if b.index, err = b.loadIndex(ctx); err != nil {
+		return err
+	}
+	b.meter.stats.Warnings = b.warnings(b.index)
+	known, err := b.loadParent(ctx)
+	if err != nil {
+		return err
+	}
+	u := b.newUploader(ctx, &b.meter)
+	b.splitter = newSplitter(b.index, u)
+	pause, err := b.capture(u.ctx, dir, tree.Options{Known: known, Store: b.storeFile, Pause: o.Pause, SpoolDir: o.SpoolDir})
+	if err := u.finish(cmp.Or(err, b.splitter.wait())); err != nil {
+		return err
+	}
+	b.meter.stats.Total, b.meter.stats.Pause, b.record.Added = b.record.Bytes, pause, b.meter.stats.Transferred
+	return b.writeIndex(ctx, slices.Concat(b.index.packs, u.packs), b.index.files)
+}
+
+// loadParent chooses the new ID, and returns the files of the last snapshot. It leaves out extents
+// whose chunks are lost or avoided, so that they are read and sent again.
+func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
+	ids, _, err := b.snapshotIDs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(ids) == 0 {
+		b.record.ID = "1-" + randomName(idRandomSize)
+		return nil, nil
+	}
+	last := ids[len(ids)-1]
+	b.record.ID = fmt.Sprint(sequence(last)+1, "-", randomName(idRandomSize))
+	var m manifest
+	parent, err := b.readRecord(ctx, last)
+	if err == nil {
+		m, err = b.readManifest(ctx, b.index, parent)
+	}
+	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoSnapshot) {
+		b.meter.stats.Warnings = append(b.meter.stats.Warnings, "all files are read again: "+err.Error())
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	b.meter.stats.Total = parent.Bytes
+	for p, id := range m.pieces {
+		if b.index.usable(id) {
+			b.chunks[place{p.file.Path, *p.extent}] = &id
+		} else {
+			p.file.Stamp, p.extent.Length = tree.Stamp{}, 0
+		}
+	}
+	for i := range m.files {
+		m.files[i].Extents = slices.DeleteFunc(m.files[i].Extents, func(e tree.Extent) bool { return e.Length == 0 })
+	}
+	return m.files, nil
+}
+
+// capture stores the data of dir and its manifest, and returns how long the writers were paused.
+func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.Duration, error) {
+	b.record.Time = time.Now().UTC()
+	if pause := o.Pause; pause != nil {
+		o.Pause = func(ctx context.Context) (func() error, error) {
+			defer func() { b.record.Time = time.Now().UTC() }()
+			return pause(ctx)
+		}
+	}
+	captured, err := tree.Capture(ctx, dir, o)
+	if err := cmp.Or(err, b.splitter.wait()); err != nil {
+		return 0, err
+	}
+	m := manifest{files: captured.Files}
+	for _, f := range m.files {
+		for _, e := range f.Extents {
+			m.chunks = append(m.chunks, *b.chunks[place{f.Path, e}])
+			b.record.Bytes += e.Length
+		}
+	}
+	b.record.Files, b.chunks = len(m.files)-1, nil
+	data := m.encode()
+	ids := make([]chunkID, 0, len(data)/minChunk+1) // never grows: workers point into it
+	err = b.splitter.split(bytes.NewReader(data), int64(len(data)), func([]byte) *chunkID {
+		ids = append(ids, chunkID{})
+		return &ids[len(ids)-1]
+	})
+	err = cmp.Or(err, b.splitter.wait())
+	b.record.Manifest = appendIDs(nil, ids)
+	return captured.Pause, err
+}
+
+func (b *backup) storeFile(_ context.Context, c *tree.Content) (extents []tree.Extent, _ error) {
+	for i, r := range c.Changed {
+		offset := r.Offset
+		err := b.splitter.split(c.Open(i), r.Length, func(chunk []byte) *chunkID {
+			e := tree.Extent{Range: tree.Range{Offset: offset, Length: int64(len(chunk))}, Hash: tree.Sum(chunk)}
+			id := new(chunkID)
+			extents, offset, b.chunks[place{c.Path, e}] = append(extents, e), e.End(), id
+			b.meter.add(len(chunk), 0)
+			return id
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return extents, nil
+}

@@ -1,0 +1,118 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	maxRead = 8 << 20
+	maxGap  = 256 << 10 // reading this much in vain is faster than another request
+)
+
+// read is neighboring chunks of a pack, which one request gets.
+type read struct {
+	location
+	ids []chunkID
+}
+
+// planReads returns reads that get each chunk once, and the chunks that no pack has. Packs keep
+// the order in which they are first needed, so that files are written mostly from start to end.
+func (x *index) planReads(ids []chunkID) (reads []read, missing []chunkID) {
+	var packs []*pack
+	byPack := map[*pack][]chunkID{}
+	for _, id := range ids {
+		at, ok := x.chunks[id]
+		if !ok {
+			missing = append(missing, id)
+			continue
+		}
+		if byPack[at.pack] == nil {
+			packs = append(packs, at.pack)
+		}
+		byPack[at.pack] = append(byPack[at.pack], id)
+	}
+	for _, p := range packs {
+		slices.SortFunc(byPack[p], func(a, b chunkID) int { return cmp.Compare(x.chunks[a].offset, x.chunks[b].offset) })
+		for i, id := range slices.Compact(byPack[p]) {
+			at := x.chunks[id]
+			if i == 0 || at.offset-reads[len(reads)-1].end() > maxGap || at.end()-reads[len(reads)-1].offset > maxRead {
+				reads = append(reads, read{location: at})
+			}
+			last := &reads[len(reads)-1]
+			last.length, last.ids = at.end()-last.offset, append(last.ids, id)
+		}
+	}
+	return reads, missing
+}
+
+// damage is the error of a download that did not get all chunks.
+type damage struct {
+	lost  []chunkID
+	packs []string // that have lost chunks; the others are in no pack
+	from  string   // the folder of packs
+}
+
+func (d *damage) Unwrap() error { return ErrDamaged }
+
+func (d *damage) Error() string {
+	switch len(d.packs) {
+	case 0:
+		return fmt.Sprintf("%s: a pack is missing from %s, or has no readable table", ErrDamaged, d.from)
+	case 1:
+		return fmt.Sprintf("%s: %s/%s has wrong data", ErrDamaged, d.from, d.packs[0])
+	}
+	return fmt.Sprintf("%s: %s/%s and %d more packs have wrong data", ErrDamaged, d.from, d.packs[0], len(d.packs)-1)
+}
+
+// download calls use with the verified data of each distinct chunk, concurrently and in any order.
+// It continues after damage, so that it marks all damaged packs and the next backup avoids them.
+func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *meter, use func(chunkID, []byte) error) error {
+	reads, lost := x.planReads(ids)
+	var mu sync.Mutex
+	bad := map[string]*pack{}
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(requests)
+	for _, read := range reads {
+		group.Go(func() error {
+			data, err := r.store.Get(groupCtx, read.pack.path(), int64(read.offset), int64(read.length))
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			m.add(0, len(data))
+			for _, id := range read.ids {
+				at := x.chunks[id]
+				plain, err := r.keys.open(id.label(), data[min(int(at.offset-read.offset), len(data)):min(int(at.end()-read.offset), len(data))])
+				// The ID also finds what a node's faulty memory changed before it was encrypted.
+				if err != nil || r.keys.id(plain) != id {
+					mu.Lock()
+					lost, bad[at.pack.name] = append(lost, id), at.pack
+					mu.Unlock()
+				} else if err := use(id, plain); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	err := group.Wait()
+	for _, p := range bad {
+		if p.avoid = true; r.isOurs {
+			if markErr := r.markAvoided(ctx, p); markErr != nil {
+				err = cmp.Or(err, fmt.Errorf("%s has wrong data, and later backups may still use it: %w", r.store.path(p.path()), markErr))
+			}
+		}
+	}
+	if err == nil && len(lost) > 0 {
+		return &damage{lost, slices.Sorted(maps.Keys(bad)), r.store.path(packFolder)}
+	}
+	return err
+}

@@ -1,0 +1,95 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"shoal/task/volume/tree"
+)
+
+// manifest is the files of a snapshot. It is stored in chunks like their data, so that only its
+// changed parts are sent.
+type manifest struct {
+	files  []tree.File
+	chunks []chunkID // one for each extent of each file, in order
+}
+
+// piece is an extent of a file.
+type piece struct {
+	file   *tree.File
+	extent *tree.Extent
+}
+
+// pieces iterates over all extents and their chunks.
+func (m manifest) pieces(yield func(piece, chunkID) bool) {
+	n := 0
+	for i := range m.files {
+		for j := range m.files[i].Extents {
+			if !yield(piece{&m.files[i], &m.files[i].Extents[j]}, m.chunks[n]) {
+				return
+			}
+			n++
+		}
+	}
+}
+
+func (m manifest) encode() (b []byte) {
+	chunks := m.chunks
+	for _, f := range m.files {
+		b = tree.AppendExtents(tree.AppendStamp(tree.AppendEntry(b, &f.Entry), f.Stamp), f.Extents)
+		b, chunks = appendIDs(b, chunks[:len(f.Extents)]), chunks[len(f.Extents):]
+	}
+	return b
+}
+
+func decodeManifest(data []byte, files int) (manifest, error) {
+	m := manifest{files: make([]tree.File, 0, files+1)}
+	for d := (tree.Decoder{Rest: data}); len(d.Rest) > 0; {
+		f := tree.File{Entry: d.Entry(), Stamp: d.Stamp(), Extents: d.Extents()}
+		if d.Err != nil {
+			return m, d.Err
+		}
+		size := len(f.Extents) * len(chunkID{})
+		if size > len(d.Rest) {
+			return m, fmt.Errorf("%q lacks chunks", f.Path)
+		}
+		m.files, m.chunks, d.Rest = append(m.files, f), append(m.chunks, splitIDs(d.Rest[:size])...), d.Rest[size:]
+	}
+	return m, nil
+}
+
+func appendIDs(b []byte, ids []chunkID) []byte {
+	for _, id := range ids {
+		b = append(b, id[:]...)
+	}
+	return b
+}
+
+func splitIDs(b []byte) (ids []chunkID) {
+	for ; len(b) >= len(chunkID{}); b = b[len(chunkID{}):] {
+		ids = append(ids, chunkID(b))
+	}
+	return ids
+}
+
+func (r *Repository) readManifest(ctx context.Context, x *index, s record) (manifest, error) {
+	ids := splitIDs(s.Manifest)
+	parts := make([][]byte, len(ids))
+	err := r.download(ctx, x, ids, &meter{}, func(id chunkID, plain []byte) error {
+		for i := range ids {
+			if ids[i] == id {
+				parts[i] = plain
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return manifest{}, fmt.Errorf("read the list of files of backup %s: %w", s.ID, err)
+	}
+	m, err := decodeManifest(slices.Concat(parts...), s.Files)
+	if err != nil {
+		return manifest{}, r.damaged(snapshotPath(s.ID), "has an invalid list of files: "+err.Error())
+	}
+	return m, nil
+}

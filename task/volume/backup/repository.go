@@ -1,0 +1,185 @@
+// Package backup keeps encrypted, deduplicated snapshots of one volume at a target.
+// DESIGN.md describes the format, and why failures and concurrent writers lose nothing.
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+
+	"shoal/task/volume/target"
+)
+
+// Store is where repositories are. target.Target documents the methods.
+type Store interface {
+	Put(ctx context.Context, name string, data []byte) error
+	Get(ctx context.Context, name string, offset, length int64) ([]byte, error)
+	List(ctx context.Context, folder string) ([]target.Object, error)
+	Delete(ctx context.Context, name string) error
+}
+
+// Errors that callers can recognize with errors.Is. Open returns the first five before it writes.
+var (
+	ErrPassphrase   = errors.New("wrong passphrase")
+	ErrNotEmpty     = errors.New("the folder is not empty and is no backup repository")
+	ErrOtherCluster = errors.New("the backups belong to another cluster")
+	ErrNoRepository = errors.New("no backups")
+	ErrNewerFormat  = errors.New("the backups have a newer format")
+	ErrNoSnapshot   = errors.New("no such backup")
+	ErrDamaged      = errors.New("the backup is damaged")
+	ErrBusy         = errors.New("the backups are in use")
+)
+
+// The objects of a repository.
+const (
+	configName     = "repository.json"
+	packFolder     = "packs"
+	indexFolder    = "index"
+	snapshotFolder = "snapshots"
+	avoidFolder    = "avoid"
+	lockFolder     = "locks"
+)
+
+// Options say which repository to open, and for what.
+type Options struct {
+	Volume     string // also the name of the repository's folder
+	Passphrase string
+	ClusterID  string
+	Write      bool // allow Backup and Prune, and create the repository if its folder is empty
+	TakeOver   bool // with Write: make another cluster's repository this cluster's
+
+	packSize, workFactor int // tests use small ones
+}
+
+// Repository is the backups of one volume. It is safe for concurrent use, keeps nothing of the
+// store's content between calls, and needs no closing.
+type Repository struct {
+	store    folder
+	options  Options
+	config   config
+	keys     *keys
+	isOurs   bool // only then does it write, even locks
+	packSize int
+}
+
+// Open opens a repository. It needs 256 MiB for about a second, to derive a key from the passphrase.
+func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
+	switch {
+	case o.Volume == "" || o.Volume[0] == '.' || strings.Contains(o.Volume, "/"):
+		return nil, fmt.Errorf("invalid volume name %q", o.Volume)
+	case o.Passphrase == "":
+		return nil, errors.New("no passphrase: backups are always encrypted")
+	case o.Write && o.ClusterID == "":
+		return nil, errors.New("no cluster ID: backups record the cluster that writes them")
+	}
+	r := &Repository{store: folder{store, o.Volume}, options: o, packSize: cmp.Or(o.packSize, packSize)}
+	var err error
+	if r.config, err = r.readConfig(ctx); errors.Is(err, fs.ErrNotExist) {
+		return r.create(ctx)
+	} else if err != nil {
+		return nil, err
+	}
+	if r.keys, err = r.config.unlock(o); err != nil {
+		return nil, err
+	}
+	err = r.checkOwner(r.config)
+	switch r.isOurs = err == nil; {
+	case !errors.Is(err, ErrOtherCluster):
+	case !o.Write:
+		err = nil
+	case o.TakeOver:
+		err = r.claim(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+func (r *Repository) create(ctx context.Context) (_ *Repository, err error) {
+	// The slow part comes first: between finding the folder empty and writing to it, another
+	// node could create a repository with another key.
+	if r.options.Write {
+		if r.config, r.keys, err = newConfig(r.options); err != nil {
+			return nil, err
+		}
+	}
+	objects, err := r.store.List(ctx, ".")
+	objects = slices.DeleteFunc(objects, func(o target.Object) bool { return strings.HasPrefix(o.Name, "."+configName) })
+	switch {
+	case err != nil:
+	case slices.ContainsFunc(objects, func(o target.Object) bool { return o.Name == configName }):
+		err = fmt.Errorf("%w: another node has just created %s; try again", ErrBusy, r.options.Volume)
+	case len(objects) > 0:
+		err = fmt.Errorf("%w: %s has %q, but no %s; use another target", ErrNotEmpty, r.options.Volume, objects[0].Name, configName)
+	case !r.options.Write:
+		err = fmt.Errorf("%w of volume %s at this target: check the name and the target", ErrNoRepository, r.options.Volume)
+	default:
+		err = r.claim(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// mayWrite returns an error unless this cluster still owns the repository that it opened.
+func (r *Repository) mayWrite(ctx context.Context) error {
+	if !r.options.Write {
+		return fmt.Errorf("the backups of %s are open only for reading", r.options.Volume)
+	}
+	now, err := r.readConfig(ctx)
+	if err != nil {
+		return err
+	}
+	if now.Checksum != r.config.Checksum {
+		return fmt.Errorf("%s was replaced since it was opened: try again", r.store.path(configName))
+	}
+	return r.checkOwner(now)
+}
+
+// damaged returns an ErrDamaged that names an object.
+func (r *Repository) damaged(name, problem string) error {
+	return fmt.Errorf("%w: %s %s", ErrDamaged, r.store.path(name), problem)
+}
+
+// folder is the part of a store below one name.
+type folder struct {
+	store Store
+	name  string
+}
+
+func (f folder) path(name string) string { return path.Join(f.name, name) }
+
+func (f folder) Put(ctx context.Context, name string, data []byte) error {
+	return f.store.Put(ctx, f.path(name), data)
+}
+
+func (f folder) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	return f.store.Get(ctx, f.path(name), offset, length)
+}
+
+func (f folder) List(ctx context.Context, name string) ([]target.Object, error) {
+	objects, err := f.store.List(ctx, f.path(name))
+	slices.SortFunc(objects, func(a, b target.Object) int { return strings.Compare(a.Name, b.Name) })
+	return objects, err
+}
+
+func (f folder) Delete(ctx context.Context, name string) error {
+	return f.store.Delete(ctx, f.path(name))
+}
+
+// deleteAll removes objects in order, and stops at the first failure.
+func (f folder) deleteAll(ctx context.Context, names []string) error {
+	for _, name := range names {
+		if err := f.Delete(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}

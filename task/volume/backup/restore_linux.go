@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"shoal/task/volume/tree"
+)
+
+// Restore writes a snapshot into an empty directory, and returns once it is on disk. All data is
+// verified before it is written. After an error, the caller must discard the directory.
+func (r *Repository) Restore(ctx context.Context, id, dir string, o ReadOptions) (Snapshot, Stats, error) {
+	if err := checkEmpty(dir); err != nil {
+		return Snapshot{}, Stats{}, err
+	}
+	d, err := tree.Open(dir)
+	if err != nil {
+		return Snapshot{}, Stats{}, err
+	}
+	defer d.Close()
+	w := &treeWriter{dir: d, created: map[*tree.File]bool{}}
+	s, files, stats, err := r.read(ctx, id, o, w.write)
+	if err = cmp.Or(err, w.closeFile()); err == nil {
+		err = w.finish(ctx, files)
+	}
+	return s, stats, err
+}
+
+func checkEmpty(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	names, err := f.Readdirnames(1)
+	if err == io.EOF {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return fmt.Errorf("%s contains %q: restore into an empty directory", dir, names[0])
+}
+
+// treeWriter writes data in the order of the packs, so that each chunk is downloaded once. The
+// metadata follows at the end.
+type treeWriter struct {
+	mu      sync.Mutex
+	dir     *tree.Dir
+	created map[*tree.File]bool
+	current *tree.File // stays open, as the next piece is usually its own
+	file    *os.File
+}
+
+func (w *treeWriter) write(p piece, data []byte) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := w.open(p.file); err != nil {
+		return err
+	}
+	if _, err := w.file.WriteAt(data, p.extent.Offset); err != nil {
+		return err
+	}
+	if len(data) >= minChunk { // the disk works during the download, instead of in the last sync
+		_ = unix.SyncFileRange(int(w.file.Fd()), p.extent.Offset, p.extent.Length, unix.SYNC_FILE_RANGE_WRITE)
+	}
+	return nil
+}
+
+func (w *treeWriter) open(f *tree.File) (err error) {
+	if w.current == f {
+		return nil
+	}
+	if err := w.closeFile(); err != nil {
+		return err
+	}
+	if w.created[f] {
+		w.file, err = w.dir.Update(f.Path)
+	} else {
+		w.file, err = w.dir.Create(f.Path)
+	}
+	if err == nil {
+		w.current, w.created[f] = f, true
+	}
+	return err
+}
+
+func (w *treeWriter) closeFile() error {
+	if w.current == nil {
+		return nil
+	}
+	w.current = nil
+	return w.file.Close()
+}
+
+// finish creates what has no data, sets all metadata, and syncs.
+func (w *treeWriter) finish(ctx context.Context, files []tree.File) error {
+	for i := range files {
+		f, err := &files[i], context.Cause(ctx)
+		if err == nil && f.Kind == tree.Regular && !w.created[f] {
+			err = cmp.Or(w.open(f), w.closeFile())
+		}
+		if err == nil && f.Kind != tree.Directory {
+			err = w.dir.Put(&f.Entry)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, f := range slices.Backward(files) {
+		if f.Kind != tree.Directory {
+			continue
+		}
+		if err := w.dir.Put(&f.Entry); err != nil {
+			return err
+		}
+	}
+	return w.dir.SyncAll()
+}

@@ -1,0 +1,42 @@
+package target_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"shoal/task/volume/target"
+)
+
+func TestS3Failures(t *testing.T) {
+	for _, c := range []struct {
+		status     int
+		body, want string
+		requests   int32
+	}{
+		{503, "<Error><Code>SlowDown</Code></Error>", "SlowDown", 4},
+		{403, "<Error><Code>AccessDenied</Code></Error>", "AccessDenied", 1},
+		{400, "<Error><Region>eu-west-1</Region></Error>", `in region "eu-west-1"`, 1},
+		{307, "", "307 Temporary Redirect", 1},
+		{200, "<html>Welcome</html>", "does not answer like S3", 1},
+	} {
+		var requests atomic.Int32
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if requests.Add(1); r.Header.Get("X-Amz-Security-Token") != "token" {
+				t.Error("no session token")
+			}
+			w.Header().Set("Location", "/elsewhere")
+			w.WriteHeader(c.status)
+			fmt.Fprint(w, c.body)
+		}))
+		config := target.Config{URL: "s3://b", S3Endpoint: server.URL, S3AccessKey: "a", S3SecretKey: "b", S3SessionToken: "token"}
+		_, err := target.OpenWithStall(t.Context(), config, time.Minute)
+		if server.Close(); err == nil || !strings.Contains(err.Error(), c.want) || requests.Load() != c.requests {
+			t.Errorf("status %d: %d requests, %v", c.status, requests.Load(), err)
+		}
+	}
+}
