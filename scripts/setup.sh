@@ -68,6 +68,15 @@ echo "setup: installing $install"
 # shellcheck disable=SC2086 # a list of words
 apt-get install -qq -y --no-install-recommends $install >/dev/null
 
+# Tests start their own SSH servers, so the machine need not accept logins.
+case " $install" in
+*" openssh-server "*)
+	if systemctl disable --now ssh >/dev/null 2>&1; then
+		echo "setup: the service of openssh-server is disabled; tests do not need it"
+	fi
+	;;
+esac
+
 need=$(missing)
 if [ -n "$need" ]; then
 	echo "setup: still missing after the installation:" >&2

@@ -120,3 +120,20 @@ func TestDamagedSnapshotsDoNotCountAsKept(t *testing.T) {
 	must(t, err)
 	restores(t, r, first.ID, good)
 }
+
+func TestTargetThatTakesNoWrites(t *testing.T) {
+	store, dir := newMemory(), t.TempDir()
+	r := open(t, store, testOptions)
+	write(t, dir, "a", []byte("data"))
+	backUp(t, r, dir)
+	r = r.on(&hooked{Store: store, hook: func(_ int, written string, do func() error) error {
+		if written != "" {
+			return errInjected
+		}
+		return do()
+	}})
+	restores(t, r, Latest, dir)
+	store.objects[store.names(packFolder)[0]].data[20] ^= 1
+	_, _, err := r.Verify(t.Context(), Latest, ReadOptions{})
+	fails(t, err, ErrDamaged, "later backups may still use it")
+}

@@ -107,7 +107,7 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 	for _, p := range bad {
 		if p.avoid = true; r.isOurs {
 			if markErr := r.markAvoided(ctx, p); markErr != nil {
-				err = cmp.Or(err, fmt.Errorf("%s has wrong data, and later backups may still use it: %w", r.store.path(p.path()), markErr))
+				err = cmp.Or(err, r.damaged(p.path(), "has wrong data, and later backups may still use it: "+markErr.Error()))
 			}
 		}
 	}
