@@ -1,0 +1,90 @@
+package mirror
+
+import (
+	"io/fs"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"shoal/task/volume/tree"
+)
+
+// writebackSize is how much is written to a file before the disk is told to start on it.
+// The final sync then has little left to do.
+const writebackSize = 8 << 20
+
+// fileWriter writes the content of one file after the other. Its zero value discards it.
+type fileWriter struct {
+	dir   *tree.Dir
+	want  func(path string) bool
+	step  func()
+	file  *os.File // nil while content is discarded
+	dirty int
+}
+
+func (w *fileWriter) open(path string, size int64, fresh bool) (err error) {
+	if err := w.close(); err != nil || w.dir == nil || !w.want(path) {
+		return err
+	}
+	w.step()
+	if fresh { // a new inode, as the old one may have other names
+		w.file, err = w.dir.Create(path)
+		return err
+	}
+	if w.file, err = w.dir.Update(path); err != nil {
+		return err
+	}
+	return w.file.Truncate(size)
+}
+
+func (w *fileWriter) write(data []byte, offset int64) error {
+	if w.file == nil {
+		return nil
+	}
+	w.step()
+	_, err := w.file.WriteAt(data, offset)
+	if w.dirty += len(data); w.dirty >= writebackSize {
+		w.dirty = 0
+		_ = unix.SyncFileRange(int(w.file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // the sync reports errors
+	}
+	return err
+}
+
+func (w *fileWriter) punch(hole tree.Range) error {
+	if w.file == nil {
+		return nil
+	}
+	err := unix.Fallocate(int(w.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, hole.Offset, hole.Length)
+	if err == unix.EOPNOTSUPP {
+		zeros := make([]byte, min(hole.Length, maxData))
+		for err = nil; err == nil && hole.Length > 0; hole.Offset, hole.Length = hole.Offset+maxData, hole.Length-maxData {
+			err = w.write(zeros[:min(hole.Length, maxData)], hole.Offset)
+		}
+	} else if err != nil {
+		err = &fs.PathError{Op: "punch a hole into", Path: w.file.Name(), Err: err}
+	}
+	return err
+}
+
+func (w *fileWriter) close() error {
+	if w.file == nil {
+		return nil
+	}
+	err := w.file.Close()
+	w.file, w.dirty = nil, 0
+	return err
+}
+
+// appender adds to the end of the file of a fileWriter.
+type appender struct {
+	fileWriter
+	end int64
+}
+
+func (a *appender) Write(data []byte) (int, error) {
+	if err := a.write(data, a.end); err != nil {
+		return 0, err
+	}
+	a.end += int64(len(data))
+	return len(data), nil
+}

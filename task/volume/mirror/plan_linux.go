@@ -1,0 +1,137 @@
+package mirror
+
+import (
+	"slices"
+	"strings"
+
+	"shoal/task/volume/tree"
+)
+
+// fewFiles is how many files are synced one by one. For more, syncing the file system is
+// faster, although that also waits for the data of others.
+const fewFiles = 256
+
+// plan is what remains to do besides writing content. It says what the result is, and not
+// how the source got there, so it can be repeated from any point.
+type plan struct {
+	remove []string
+	put    []int // positions in the new tree, ascending
+}
+
+func (u *update) plan() plan {
+	dirty := map[string]bool{}
+	mark := func(path string) { // a change in a directory changes the directory's time
+		for ; !dirty[path]; path = tree.Parent(path) {
+			dirty[path] = true
+		}
+	}
+	for _, path := range u.changed {
+		mark(path)
+	}
+	for path := range u.written {
+		mark(path)
+		// A first copy has really replaced a directory that was a file for a while.
+		if i, ok := position(u.files, path); ok {
+			for i++; i < len(u.files) && strings.HasPrefix(u.files[i].Path, path+"/"); i++ {
+				mark(u.files[i].Path)
+			}
+		}
+	}
+	// A name that comes or goes changes its inode's stamp, and a new inode needs all its names.
+	for _, files := range [][]tree.File{u.old, u.files} {
+		for i := range files {
+			if f := &files[i]; f.Kind == tree.Hardlink && dirty[f.Path] {
+				mark(f.Target)
+			}
+		}
+	}
+	for i := range u.files {
+		if f := &u.files[i]; f.Kind == tree.Hardlink && dirty[f.Target] {
+			mark(f.Path)
+		}
+	}
+	var p plan
+	for path := range dirty {
+		if i, ok := position(u.files, path); ok {
+			p.put = append(p.put, i)
+		} else {
+			p.remove = append(p.remove, path)
+		}
+	}
+	slices.Sort(p.put)
+	slices.SortFunc(p.remove, tree.ComparePaths)
+	return p
+}
+
+// space estimates how many bytes the plan, the content and the new index take on disk.
+func (u *update) space(p plan) int64 {
+	need := int64(len(p.put)) * 4096
+	for i := range u.files {
+		need += int64(128 + len(u.files[i].Path) + 24*len(u.files[i].Extents))
+	}
+	for path, extents := range u.written {
+		var had []tree.Range
+		if f := find(u.old, path); f != nil {
+			had = tree.Ranges(f.Extents)
+		}
+		for _, r := range tree.Subtract(tree.Ranges(extents), had) {
+			need += r.Length
+		}
+	}
+	return need
+}
+
+// apply carries out a plan in dir, with content in between, and returns the new index.
+// The tree is then on disk. With syncAll, that includes files which the plan does not name.
+func (r *Replica) apply(dir *tree.Dir, u *update, p plan, syncAll bool, content func() error) (index, error) {
+	for _, path := range p.remove {
+		r.step()
+		if err := dir.Remove(path); err != nil {
+			return index{}, err
+		}
+	}
+	if err := content(); err != nil {
+		return index{}, err
+	}
+	var others, directories []int
+	for _, i := range p.put {
+		if u.files[i].Kind == tree.Directory {
+			directories = append(directories, i)
+		} else {
+			others = append(others, i)
+		}
+	}
+	slices.Reverse(directories)
+	for _, i := range append(others, directories...) {
+		r.step()
+		if err := dir.Put(&u.files[i].Entry); err != nil {
+			return index{}, err
+		}
+	}
+	syncAll = syncAll || len(p.put) > fewFiles
+	x := index{files: u.files, local: make([]tree.Stamp, len(u.files))}
+	for i, old, put := 0, 0, p.put; i < len(u.files); i++ {
+		f := &u.files[i]
+		if len(put) == 0 || put[0] != i {
+			for u.old[old].Path != f.Path { // what is not put was there before
+				old++
+			}
+			x.local[i] = r.index.local[old]
+			continue
+		}
+		var err error
+		if put = put[1:]; f.Kind != tree.Hardlink {
+			x.local[i], err = dir.Stamp(f.Path)
+		}
+		if err == nil && !syncAll {
+			err = dir.Sync(f.Path)
+		}
+		if err != nil {
+			return index{}, err
+		}
+	}
+	if syncAll {
+		return x, dir.SyncAll()
+	}
+	return x, nil
+}

@@ -1,0 +1,142 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"shoal/task/volume/tree"
+)
+
+// Stats describes one transfer. Both sides get the same figures.
+type Stats struct {
+	Files int           // entries of all kinds in the tree, without its root
+	Bytes int64         // the sum of their sizes, with holes
+	Sent  int64         // bytes of file data that traveled
+	Pause time.Duration // how long the source's writers were paused
+}
+
+// SendOptions are the options of Send. For Pause and SpoolDir, see tree.Options.
+type SendOptions struct {
+	Pause    tree.PauseFunc
+	SpoolDir string
+	// Progress, if set, gets Stats.Sent so far. It is called often, and must be quick.
+	Progress func(sent int64)
+}
+
+// Send reads the index of a copy, and writes to w what makes that copy equal to dir at one
+// point in time. If it fails, it also tries to tell the receiver why. It writes nothing
+// during the pause. ctx does not interrupt a read or write that blocks.
+func Send(ctx context.Context, w io.Writer, index io.Reader, dir string, o SendOptions) (Stats, error) {
+	known, err := readIndex(index)
+	s := sender{w: newFrameWriter(w, known.sum), progress: o.Progress}
+	if err != nil {
+		err = fmt.Errorf("read the index of the copy: %w", err)
+	} else {
+		err = s.send(ctx, known.files, dir, o)
+	}
+	if err != nil {
+		s.w.frame(frameError, fmt.Appendf(nil, "%.8000s", err))
+		_ = s.w.Flush() // the first error says more
+		return s.stats, err
+	}
+	return s.stats, s.w.Flush()
+}
+
+type sender struct {
+	w        *frameWriter
+	blocks   blockReader
+	stats    Stats
+	progress func(int64)
+}
+
+func (s *sender) send(ctx context.Context, known []tree.File, dir string, o SendOptions) error {
+	options := tree.Options{Known: known, Store: s.store, SpoolDir: o.SpoolDir}
+	if o.Pause != nil {
+		options.Pause = func(ctx context.Context) (func() error, error) {
+			if err := s.w.Flush(); err != nil { // do not pause for a receiver that is gone
+				return nil, err
+			}
+			return o.Pause(ctx)
+		}
+	}
+	snapshot, err := tree.Capture(ctx, dir, options)
+	if err != nil {
+		return err
+	}
+	for i := range snapshot.Files {
+		f := &snapshot.Files[i]
+		for ; len(known) > 0 && tree.ComparePaths(known[0].Path, f.Path) < 0; known = known[1:] {
+			s.w.frame(frameRemove, tree.AppendString(s.w.body, known[0].Path))
+		}
+		if len(known) == 0 || known[0].Stamp != f.Stamp || !known[0].Equal(&f.Entry) {
+			s.w.frame(frameEntry, tree.AppendStamp(tree.AppendEntry(s.w.body, &f.Entry), f.Stamp))
+		}
+		if len(known) > 0 && known[0].Path == f.Path {
+			known = known[1:]
+		}
+	}
+	for _, f := range known {
+		s.w.frame(frameRemove, tree.AppendString(s.w.body, f.Path))
+	}
+	s.stats.Files, s.stats.Bytes = size(snapshot.Files)
+	s.stats.Pause = snapshot.Pause
+	s.w.frame(frameEnd, appendUints(s.w.body, digest(snapshot.Files), uint64(snapshot.Pause)))
+	return nil
+}
+
+// store sends the changes of one file's content.
+func (s *sender) store(ctx context.Context, c *tree.Content) ([]tree.Extent, error) {
+	var fresh uint64
+	if len(c.Known) == 0 {
+		fresh = 1
+	} else if len(c.Kept) == len(c.Known) && len(c.Changed) == 0 {
+		return nil, nil
+	}
+	s.w.frame(frameFile, appendUints(tree.AppendString(s.w.body, c.Path), uint64(c.Size), fresh))
+	for _, hole := range tree.Subtract(tree.Subtract(tree.Ranges(c.Known), tree.Ranges(c.Kept)), c.Changed) {
+		if hole.Offset < c.Size {
+			s.w.frame(frameHole, appendUints(s.w.body, uint64(hole.Offset), uint64(min(hole.End(), c.Size)-hole.Offset)))
+		}
+	}
+	return s.blocks.read(ctx, c, func(extents []tree.Extent, data []byte) error {
+		s.w.frame(frameData, tree.AppendExtents(s.w.body, extents))
+		_, err := s.w.Write(data)
+		if s.stats.Sent += int64(len(data)); s.progress != nil {
+			s.progress(s.stats.Sent)
+		}
+		return err
+	})
+}
+
+// blockReader cuts data into blocks.
+type blockReader struct{ buf []byte }
+
+// read returns the blocks of c.Changed, and passes them to emit, at most maxData at a time.
+func (b *blockReader) read(ctx context.Context, c *tree.Content, emit func([]tree.Extent, []byte) error) ([]tree.Extent, error) {
+	if b.buf == nil {
+		b.buf = make([]byte, maxData)
+	}
+	var all []tree.Extent
+	for i, r := range c.Changed {
+		for in, at := c.Open(i), r.Offset; at < r.End(); {
+			if ctx.Err() != nil {
+				return nil, context.Cause(ctx)
+			}
+			data, first := b.buf[:min(r.End()-at, maxData-at%blockSize)], len(all)
+			if _, err := io.ReadFull(in, data); err != nil {
+				return nil, err
+			}
+			for rest := data; len(rest) > 0; {
+				n := min(int64(len(rest)), blockSize-at%blockSize)
+				all = append(all, tree.Extent{Range: tree.Range{Offset: at, Length: n}, Hash: tree.Sum(rest[:n])})
+				rest, at = rest[n:], at+n
+			}
+			if err := emit(all[first:], data); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return all, nil
+}
