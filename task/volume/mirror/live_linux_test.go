@@ -1,0 +1,104 @@
+package mirror
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"shoal/task/volume/tree/treetest"
+)
+
+// xfs returns a new file system with reflinks.
+func xfs(t *testing.T) string {
+	if _, err := exec.LookPath("mkfs.xfs"); err != nil {
+		t.Skip("needs xfsprogs")
+	}
+	treetest.NeedRoot(t)
+	image, dir := treetest.Tmpfs(t, "300m")+"/image", t.TempDir()
+	if out, err := exec.Command("mkfs.xfs", "-d", "file,size=300m,name="+image).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if out, err := exec.Command("mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
+		t.Skipf("needs loop devices and XFS: %s", out)
+	}
+	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	return dir
+}
+
+// TestBusyWriter moves amounts between the accounts of two files, one of them mapped. In
+// each copy, the sum must be zero.
+func TestBusyWriter(t *testing.T) {
+	for name, mount := range map[string]func(*testing.T) string{
+		"disk":    (*testing.T).TempDir,
+		"tmpfs":   func(t *testing.T) string { return treetest.Tmpfs(t, "32m") },
+		"reflink": xfs,
+	} {
+		t.Run(name, func(t *testing.T) {
+			const size = 2<<20 + 8
+			base := mount(t)
+			p := newPair(t, base+"/src", t.TempDir())
+			open := func(name string) *os.File {
+				p.write(name, make([]byte, size))
+				f, err := os.OpenFile(p.src+"/"+name, os.O_RDWR, 0)
+				must(t, err)
+				t.Cleanup(func() { f.Close() })
+				return f
+			}
+			written := open("written")
+			mapped, err := unix.Mmap(int(open("mapped").Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+			must(t, err)
+			defer unix.Munmap(mapped)
+
+			var paused sync.Mutex
+			accounts := make([]byte, size)
+			add := func(b []byte, n uint64) []byte {
+				binary.LittleEndian.PutUint64(b, binary.LittleEndian.Uint64(b)+n)
+				return b[:8]
+			}
+			transfer := func() {
+				at, amount := rand.IntN(9)*(size/64*8), rand.Uint64()
+				add(mapped[at:], -amount)
+				if _, err := written.WriteAt(add(accounts[at:], amount), int64(at)); err != nil {
+					t.Error(err)
+				}
+			}
+			var writer sync.WaitGroup
+			stop := make(chan struct{})
+			defer func() { close(stop); writer.Wait() }()
+			writer.Go(func() {
+				for {
+					select {
+					case <-stop:
+						return
+					default:
+						paused.Lock()
+						transfer()
+						paused.Unlock()
+					}
+				}
+			})
+
+			for round := range 8 {
+				pause := pauseWith(func() { paused.Lock(); transfer() }, func() { transfer(); paused.Unlock() })
+				_, err := p.accept(p.answer(SendOptions{SpoolDir: base, Pause: pause}), fmt.Sprint(round))
+				must(t, err)
+				var sum uint64
+				for _, name := range []string{"written", "mapped"} {
+					data, err := os.ReadFile(p.data + "/" + name)
+					for must(t, err); len(data) > 0; data = data[8:] {
+						sum += binary.LittleEndian.Uint64(data)
+					}
+				}
+				if sum != 0 {
+					t.Fatalf("copy %d is not one point in time", round)
+				}
+			}
+		})
+	}
+}
