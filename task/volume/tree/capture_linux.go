@@ -162,6 +162,8 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	// All that makes a stamp trustworthy must precede the reads that it stands for.
+	now := fileTime()
 	h, err := c.dir.pin(f.Path)
 	if isGone(err) {
 		return errWritten
@@ -172,8 +174,7 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 	if h.Kind != f.Kind {
 		return errWritten
 	}
-	// What makes the stamp trustworthy must precede the reads that it stands for.
-	walked, idle := f.Stamp, age(h.Stamp)
+	walked, idle := f.Stamp, age(h.Stamp, now)
 	if err := h.readMetadata(); err != nil {
 		return c.dir.fail("read", f.Path, err)
 	}

@@ -24,17 +24,20 @@ func hasReliableStamps(fd int) bool {
 	return false
 }
 
-// age returns how long ago a file changed, by the coarse clock that the kernel uses for
-// files. Unless that is positive, another change could get the same time.
-func age(s Stamp) time.Duration {
+// fileTime reads the coarse clock from which the kernel takes the times of files.
+func fileTime() int64 {
 	var now unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now) != nil {
-		return 0
-	}
+	_ = unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now) // zero makes no stamp count
+	return now.Nano()
+}
+
+// age returns how long before now a file changed. Unless that is positive, another change
+// could get the same time.
+func age(s Stamp, now int64) time.Duration {
 	if s.Ctime%1e9 == 0 { // ext4 with small inodes keeps only seconds
-		now.Nsec = 0
+		now -= now % 1e9
 	}
-	return time.Duration(now.Nano() - s.Ctime)
+	return time.Duration(now - s.Ctime)
 }
 
 // hasNoWriter reports whether the file is neither open for writing nor mapped for it:

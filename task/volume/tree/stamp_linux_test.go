@@ -19,7 +19,7 @@ func awaitTick(t *testing.T, dir, name string) Stamp {
 		t.Skipf("%s is not on ext4, XFS or btrfs", dir)
 	}
 	stamp, err := d.Stamp(name)
-	for must(t, err); age(stamp) <= 0; {
+	for must(t, err); age(stamp, fileTime()) <= 0; {
 		runtime.Gosched()
 	}
 	return stamp
