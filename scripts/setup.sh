@@ -17,6 +17,7 @@ conntrack conntrack
 /usr/bin/busybox busybox-static
 ps procps
 curl curl
+sshd openssh-server
 cc tcc gcc
 /usr/lib/python3/dist-packages/docker/__init__.py python3-docker'
 
@@ -66,6 +67,15 @@ done | sort -u | tr '\n' ' ')
 echo "setup: installing $install"
 # shellcheck disable=SC2086 # a list of words
 apt-get install -qq -y --no-install-recommends $install >/dev/null
+
+# Tests start their own SSH servers, so the machine need not accept logins.
+case " $install" in
+*" openssh-server "*)
+	if systemctl disable --now ssh >/dev/null 2>&1; then
+		echo "setup: the service of openssh-server is disabled; tests do not need it"
+	fi
+	;;
+esac
 
 need=$(missing)
 if [ -n "$need" ]; then
