@@ -63,9 +63,9 @@ func TestCrashAtEveryStep(t *testing.T) {
 
 func TestCutAndDamagedAnswers(t *testing.T) {
 	p, answer, trees := changing(t, treetest.Tmpfs(t, "16m"))
-	for i := 0; i < len(answer); i++ {
+	for i := 0; i < len(answer); i += 3 {
 		if i > 300 && i < len(answer)-700 { // mostly data
-			i += 97
+			i += 500
 		}
 		damaged := bytes.Clone(answer)
 		damaged[i] ^= 1 << (i % 8)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"sync"
 	"testing"
 
@@ -14,30 +13,13 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// xfs returns a new file system with reflinks.
-func xfs(t *testing.T) string {
-	if _, err := exec.LookPath("mkfs.xfs"); err != nil {
-		t.Skip("needs xfsprogs")
-	}
-	treetest.NeedRoot(t)
-	image, dir := treetest.Tmpfs(t, "300m")+"/image", t.TempDir()
-	if out, err := exec.Command("mkfs.xfs", "-d", "file,size=300m,name="+image).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	if out, err := exec.Command("mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
-		t.Skipf("needs loop devices and XFS: %s", out)
-	}
-	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
-	return dir
-}
-
 // TestBusyWriter moves amounts between the accounts of two files, one of them mapped. In
 // each copy, the sum must be zero.
 func TestBusyWriter(t *testing.T) {
 	for name, mount := range map[string]func(*testing.T) string{
 		"disk":    (*testing.T).TempDir,
 		"tmpfs":   func(t *testing.T) string { return treetest.Tmpfs(t, "32m") },
-		"reflink": xfs,
+		"reflink": treetest.XFS,
 	} {
 		t.Run(name, func(t *testing.T) {
 			const size = 2<<20 + 8

@@ -166,6 +166,16 @@ func TestOnlyChangesTravel(t *testing.T) {
 	expect("repair", blockSize)
 }
 
+func TestManyFiles(t *testing.T) {
+	p := newPair(t, t.TempDir(), treetest.Tmpfs(t, "16m"))
+	for _, version := range []string{"1", "2"} {
+		for i := range 2*fewFiles + 1 {
+			p.write(fmt.Sprintf("%d/%d", i%7, i), []byte(version))
+		}
+		p.sync(version)
+	}
+}
+
 func TestFirstCopyResumes(t *testing.T) {
 	p := newPair(t, t.TempDir(), t.TempDir())
 	p.write("db", treetest.Bytes(1, 4*maxData))

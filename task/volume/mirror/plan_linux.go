@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"shoal/task/volume/tree"
 )
 
@@ -93,20 +95,8 @@ func (r *Replica) apply(dir *tree.Dir, u *update, p plan, syncAll bool, content 
 	if err := content(); err != nil {
 		return index{}, err
 	}
-	var others, directories []int
-	for _, i := range p.put {
-		if u.files[i].Kind == tree.Directory {
-			directories = append(directories, i)
-		} else {
-			others = append(others, i)
-		}
-	}
-	slices.Reverse(directories)
-	for _, i := range append(others, directories...) {
-		r.step()
-		if err := dir.Put(&u.files[i].Entry); err != nil {
-			return index{}, err
-		}
+	if err := r.put(dir, u.files, p.put); err != nil {
+		return index{}, err
 	}
 	syncAll = syncAll || len(p.put) > fewFiles
 	x := index{files: u.files, local: make([]tree.Stamp, len(u.files))}
@@ -134,4 +124,47 @@ func (r *Replica) apply(dir *tree.Dir, u *update, p plan, syncAll bool, content 
 		return x, dir.SyncAll()
 	}
 	return x, nil
+}
+
+// put puts the files at the given positions, in the order that Dir.Put asks for.
+func (r *Replica) put(dir *tree.Dir, files []tree.File, positions []int) error {
+	var regular, others, directories []int
+	for _, i := range positions {
+		switch files[i].Kind {
+		case tree.Regular:
+			regular = append(regular, i)
+		case tree.Directory:
+			directories = append(directories, i)
+		default:
+			others = append(others, i)
+		}
+	}
+	slices.Reverse(directories)
+	each := func(dir *tree.Dir, positions []int) error {
+		for _, i := range positions {
+			r.step()
+			if err := dir.Put(&files[i].Entry); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	// Regular files exist already and do not depend on each other, so many are shared out.
+	var group errgroup.Group
+	group.SetLimit(4)
+	for ; len(regular) > fewFiles; regular = regular[fewFiles:] {
+		part := regular[:fewFiles]
+		group.Go(func() error {
+			own, err := tree.Open(r.path(dataName))
+			if err != nil {
+				return err
+			}
+			defer own.Close()
+			return each(own, part)
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return each(dir, slices.Concat(regular, others, directories))
 }

@@ -73,6 +73,29 @@ func pauseWith(before, after func()) PauseFunc {
 	}
 }
 
+func TestReflinksKeepThePausedState(t *testing.T) {
+	base, m := treetest.XFS(t), newMemory()
+	src, dst := base+"/src", t.TempDir()
+	write := func(seed byte) {
+		must(t, os.WriteFile(src+"/a", treetest.Bytes(seed, minClone+1), 0o600), os.WriteFile(src+"/b", treetest.Bytes(seed+1, 2*minClone), 0o600))
+	}
+	must(t, os.Mkdir(src, 0o755))
+	var want []string
+	s, err := Capture(t.Context(), src, Options{
+		SpoolDir: base,
+		Pause:    pauseWith(func() { write(1); want = treetest.Describe(t, src) }, func() { write(3) }),
+		Store: func(ctx context.Context, c *Content) ([]Extent, error) {
+			if c.spooled != nil {
+				t.Errorf("%s was copied", c.Path)
+			}
+			return m.store(ctx, c)
+		},
+	})
+	must(t, err)
+	m.restore(t, dst, s.Files)
+	treetest.Same(t, dst, want)
+}
+
 func TestCaptureIsTheTreeDuringThePause(t *testing.T) {
 	treetest.NeedRoot(t)
 	base := t.TempDir()

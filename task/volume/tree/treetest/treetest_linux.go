@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,6 +47,23 @@ func Tmpfs(t testing.TB, size string) string {
 	NeedRoot(t)
 	dir := t.TempDir()
 	Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
+	t.Cleanup(func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	return dir
+}
+
+// XFS returns a new file system with reflinks.
+func XFS(t *testing.T) string {
+	if _, err := exec.LookPath("mkfs.xfs"); err != nil {
+		t.Skip("needs xfsprogs")
+	}
+	NeedRoot(t)
+	image, dir := Tmpfs(t, "300m")+"/image", t.TempDir()
+	if out, err := exec.Command("mkfs.xfs", "-d", "file,size=300m,name="+image).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if out, err := exec.Command("mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
+		t.Skipf("needs loop devices and XFS: %s", out)
+	}
 	t.Cleanup(func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 	return dir
 }
