@@ -110,6 +110,8 @@ func TestHostileAnswers(t *testing.T) {
 		{"cannot be a hard link", entry(tree.Entry{Path: "z", Kind: tree.Hardlink, Target: "link/x"})},
 		{"not a path within", entry(tree.Entry{Path: "z", Kind: tree.Hardlink, Target: "../../outside/x"})},
 		{"cannot be of kind", entry(tree.Entry{Path: tree.Root, Kind: tree.Symlink, Target: outside})},
+		{"more than 255", entry(tree.Entry{Path: strings.Repeat("z", 256), Kind: tree.Fifo})},
+		{"cannot be a symlink", entry(tree.Entry{Path: "z", Kind: tree.Symlink})},
 		{"is missing", entry(tree.Entry{Path: "link", Kind: tree.Regular})},
 		{"not in a file", func(w *frameWriter) { file("y", 1)(w); w.frame(frameHole, appendUints(nil, 1<<40, 1)) }},
 		{"number of extents", func(w *frameWriter) { file("y", 1)(w); w.frame(frameData, appendUints(nil, 1<<40)) }},

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -19,7 +21,10 @@ type index struct {
 	sum     uint64       // of the stream that it was read from, or saved to
 }
 
-const maxVersion = 1024
+const (
+	maxVersion = 1024
+	maxName    = 255
+)
 
 // write returns the checksum of the stream.
 func (x *index) write(out io.Writer) (uint64, error) {
@@ -105,6 +110,10 @@ func checkTree(files []tree.File) error {
 			return fmt.Errorf("%q is out of order", f.Path)
 		case len(above) == 0 && f.Path != tree.Root:
 			return fmt.Errorf("%q is in no directory", f.Path)
+		case len(path.Base(f.Path)) > maxName:
+			return fmt.Errorf("the name of %q has more than %d bytes", f.Path, maxName)
+		case f.Kind == tree.Symlink && (f.Target == "" || strings.Contains(f.Target, "\x00")):
+			return fmt.Errorf("%q cannot be a symlink to %q", f.Path, f.Target)
 		case len(f.Extents) > 0 && f.Extents[len(f.Extents)-1].End() > f.Size:
 			return fmt.Errorf("%q has data after its end", f.Path)
 		case f.Kind == tree.Directory:
