@@ -15,7 +15,8 @@ import (
 
 // BackupOptions are the options of one backup. All are optional.
 type BackupOptions struct {
-	Pause    tree.PauseFunc // nil if nothing writes to the directory
+	Pause    tree.PauseFunc // nil if nothing writes to the directory, or with Busy
+	Busy     bool           // see tree.Options
 	SpoolDir string         // see tree.Options
 	Limit    int64          // bytes per second
 	Progress func(Stats)    // called up to five times a second; it must not block
@@ -74,7 +75,7 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 	}
 	u := b.newUploader(ctx, &b.meter)
 	b.splitter = newSplitter(b.index, u)
-	pause, err := b.capture(u.ctx, dir, tree.Options{Known: known, Store: b.storeFile, Pause: o.Pause, SpoolDir: o.SpoolDir})
+	pause, err := b.capture(u.ctx, dir, tree.Options{Known: known, Store: b.storeFile, Pause: o.Pause, Busy: o.Busy, SpoolDir: o.SpoolDir})
 	if err := u.finish(cmp.Or(err, b.splitter.wait())); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -83,4 +84,37 @@ func TestBusyWriter(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestWithoutPause: while names come and go, each copy is a valid tree, and the round after the last change is exact.
+func TestWithoutPause(t *testing.T) {
+	p := newPair(t, t.TempDir(), t.TempDir())
+	for i := range 20 {
+		p.write(fmt.Sprintf("a/%d/file", i), make([]byte, 4096))
+		must(t, os.Link(fmt.Sprintf("%s/a/%d/file", p.src, i), fmt.Sprintf("%s/link%d", p.src, i)))
+	}
+	var writer sync.WaitGroup
+	stop := make(chan struct{})
+	writer.Go(func() {
+		for from, to := p.src+"/a", p.src+"/b"; ; from, to = to, from {
+			select {
+			case <-stop:
+				return
+			default:
+			}
+			if err := errors.Join(os.Rename(from, to), os.WriteFile(to+"/0/file", make([]byte, rand.IntN(8192)), 0o644)); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	quiet := sync.OnceFunc(func() { close(stop); writer.Wait() })
+	defer quiet()
+	for round := range 30 {
+		_, err := p.accept(p.answer(SendOptions{Busy: true}), fmt.Sprint(round))
+		must(t, err, p.Check(t.Context()))
+	}
+	quiet()
+	_, err := p.accept(p.answer(SendOptions{}), "last")
+	must(t, err)
+	treetest.Same(t, p.data, treetest.Describe(t, p.src))
 }

@@ -17,9 +17,10 @@ type Stats struct {
 	Pause time.Duration // how long the source's writers were paused
 }
 
-// SendOptions are the options of Send. For Pause and SpoolDir, see tree.Options.
+// SendOptions are the options of Send. For Pause, Busy and SpoolDir, see tree.Options.
 type SendOptions struct {
 	Pause    tree.PauseFunc
+	Busy     bool
 	SpoolDir string
 	// Progress, if set, gets Stats.Sent so far. It is called often, and must be quick.
 	Progress func(sent int64)
@@ -52,7 +53,7 @@ type sender struct {
 }
 
 func (s *sender) send(ctx context.Context, known []tree.File, dir string, o SendOptions) error {
-	options := tree.Options{Known: known, Store: s.store, SpoolDir: o.SpoolDir}
+	options := tree.Options{Known: known, Store: s.store, Busy: o.Busy, SpoolDir: o.SpoolDir}
 	if o.Pause != nil {
 		options.Pause = func(ctx context.Context) (func() error, error) {
 			if err := s.w.Flush(); err != nil { // do not pause for a receiver that is gone

@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,8 +28,11 @@ type Options struct {
 	// if the file changes again. c is valid until it returns.
 	Store func(ctx context.Context, c *Content) ([]Extent, error)
 	// Pause is called exactly once, unless the capture fails before. Nil means that
-	// nothing writes to the directory.
+	// nothing writes to the directory, unless Busy is set.
 	Pause PauseFunc
+	// Busy, without Pause, reads a directory while it is written. The result is a valid tree,
+	// but not that of one point in time.
+	Busy bool
 	// SpoolDir takes the last changes. Reflinks need it on the directory's mount.
 	SpoolDir string
 }
@@ -55,9 +59,9 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	defer d.Close()
-	c := capture{Options: o, dir: d, files: o.Known, reliable: hasReliableStamps(d.fds[0]), live: o.Pause != nil}
+	c := capture{Options: o, dir: d, files: o.Known, reliable: hasReliableStamps(d.fds[0]), live: o.Pause != nil || o.Busy}
 	var s *spool
-	if c.live {
+	if o.Pause != nil {
 		if s, err = newSpool(o.SpoolDir); err != nil {
 			return Snapshot{}, err
 		}
@@ -70,10 +74,31 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 		if !c.live {
 			return Snapshot{Files: c.files}, nil
 		}
-		if c.stored <= smallPass || c.stored > before/2 {
-			return c.finish(ctx, s)
+		if c.stored > smallPass && c.stored <= before/2 {
+			continue
+		}
+		if o.Pause == nil {
+			return Snapshot{Files: withoutOrphans(c.files)}, nil
+		}
+		return c.finish(ctx, s)
+	}
+}
+
+// withoutOrphans removes the files whose directory, and the hard links whose first name, vanished
+// during a live pass.
+func withoutOrphans(files []File) []File {
+	kept := files[:0]
+	has := func(path string, is func(Kind) bool) bool {
+		i, found := slices.BinarySearchFunc(kept, path, func(f File, path string) int { return ComparePaths(f.Path, path) })
+		return found && is(kept[i].Kind)
+	}
+	for _, f := range files {
+		if f.Path == Root || has(Parent(f.Path), func(k Kind) bool { return k == Directory }) &&
+			(f.Kind != Hardlink || has(f.Target, func(k Kind) bool { return k != Directory && k != Hardlink })) {
+			kept = append(kept, f)
 		}
 	}
+	return kept
 }
 
 type capture struct {
