@@ -28,10 +28,10 @@ func BlockedByAvailability(v *store.View) map[string][]string {
 	if len(closed) == 0 {
 		return nil
 	}
-	waiting := map[string]string{} // one revision per service
+	waiting := map[string]*api.Task{} // one per service
 	for t := range v.Tasks.All() {
 		if t.NodeID == "" && t.Home == "" && scheduler.Wanted(t) && t.Status.Err != "" && !inBackoff(t) && len(waiting) < heldUpMost {
-			waiting[t.ServiceID] = t.Revision
+			waiting[t.ServiceID] = t
 		}
 	}
 	if len(waiting) == 0 {
@@ -43,7 +43,7 @@ func BlockedByAvailability(v *store.View) map[string][]string {
 	}
 	held := map[string][]string{}
 	for _, id := range slices.Sorted(maps.Keys(waiting)) {
-		r, ok := v.Revisions.Get(waiting[id])
+		r, ok := v.Revisions.Get(waiting[id].Revision)
 		if !ok {
 			continue
 		}
@@ -51,7 +51,8 @@ func BlockedByAvailability(v *store.View) map[string][]string {
 		if err != nil {
 			continue // no node would take it
 		}
-		for _, verdict := range s.Explain(q) {
+		of, _ := v.Services.Get(id)
+		for _, verdict := range s.Explain(pinOf(v, of, &r.Spec, waiting[id].Slot).restrict(v, q)) {
 			if closed[verdict.NodeID] != nil && verdict.Why == "" {
 				held[verdict.NodeID] = append(held[verdict.NodeID], r.Spec.Name)
 			}

@@ -20,6 +20,7 @@ type step struct {
 	service   *api.Service // as it was when the plan was made; nil: it must not exist
 	puts      []api.Object
 	deletes   []api.Object
+	volumes   []*api.Volume // that it is based on
 }
 
 // steps lists what a plan changes.
@@ -34,7 +35,7 @@ func (p *planner) steps() (out []step) {
 		add(step{puts: []api.Object{p.changed}})
 	}
 	for _, s := range p.slots {
-		add(step{puts: s.puts()})
+		add(step{puts: s.puts(), volumes: p.volumesOf(s)})
 	}
 	// History is deleted last: there may be any amount of it.
 	for _, s := range p.slots {
@@ -56,6 +57,9 @@ func (s *slot) puts() (out []api.Object) {
 	for _, t := range s.tasks {
 		if !t.gone && t.Task != t.before {
 			out = append(out, t.Task)
+		}
+		for _, v := range t.homes {
+			out = append(out, v)
 		}
 	}
 	return out
@@ -81,7 +85,7 @@ func (s *step) holds(tx *store.Tx) bool {
 			return false
 		}
 	}
-	return true
+	return !slices.ContainsFunc(s.volumes, func(v *api.Volume) bool { return version(tx, v) != v.Version })
 }
 
 // version returns the present version of an object; 0 if it does not exist.
@@ -93,6 +97,10 @@ func version(tx *store.Tx, o api.Object) uint64 {
 		}
 	case *api.Service:
 		if now, ok := tx.Services.Get(o.ID); ok {
+			return now.Version
+		}
+	case *api.Volume:
+		if now, ok := tx.Volumes.Get(o.ID); ok {
 			return now.Version
 		}
 	case *api.Revision:
@@ -144,6 +152,9 @@ func (t *leaderState) write(tx *store.Tx, s step) error {
 	}
 	if s.service != nil {
 		tx.Check(s.service)
+	}
+	for _, v := range s.volumes {
+		tx.Check(v)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func TestEncryptedNetwork(t *testing.T) {
 			}
 		}
 		rev, _ := w.store.View().Revisions.Get(w.service().Revision)
-		verdicts, err := Explain(w.store.View(), rev)
+		verdicts, err := Explain(w.store.View(), rev, 1)
 		if err != nil || len(verdicts) != 2 {
 			t.Fatalf("%v, %v", verdicts, err)
 		}

@@ -1,6 +1,8 @@
 package service
 
 import (
+	"cmp"
+
 	"go.uber.org/zap"
 
 	"shoal/cluster/store"
@@ -8,15 +10,17 @@ import (
 	"shoal/service/scheduler"
 )
 
-// Explain asks every node whether it would take one more task of a revision. It builds
-// the scheduler's state from the store, as it is rarely called.
-func Explain(v *store.View, r *api.Revision) ([]scheduler.NodeFit, error) {
+// Explain asks every node whether it would take one more task of a revision, in a slot. It
+// builds the scheduler's state from the store, as it is rarely called.
+func Explain(v *store.View, r *api.Revision, slot int) ([]scheduler.NodeFit, error) {
 	q, err := request(v, r)
 	if err != nil {
 		return nil, err
 	}
-	all := nodesOf(v).Explain(q)
-	if err := addressFor(v, r); err != nil {
+	s, _ := v.Services.Get(r.ServiceID)
+	pin := pinOf(v, s, &r.Spec, slot)
+	all := nodesOf(v).Explain(pin.restrict(v, q))
+	if err := cmp.Or(pin.refusal(), addressFor(v, r)); err != nil {
 		for i := range all {
 			if all[i].Why == "" {
 				all[i].Why = err.Error()

@@ -33,6 +33,9 @@ type leaderState struct {
 	slots      map[string]*openSlots // by service; none: its next plan needs all slots
 	guests     bool                  // container attachments may wait for an address, or be left over
 
+	// homesChosen has the IDs of the volumes that have got a home in this round.
+	homesChosen map[string]bool
+
 	renewals  *renewals
 	removed   map[string]string // names of removed services that still have tasks, by ID
 	recovered time.Time         // see Orchestrator
@@ -51,7 +54,7 @@ const retryWaiting = time.Second
 const waitingID = ""
 
 func newLeaderState(s *store.Store, log *zap.Logger) *leaderState {
-	return &leaderState{store: s, log: log, atOnce: maxOpenedAtOnce, renewals: &renewals{}, removed: map[string]string{}}
+	return &leaderState{store: s, log: log, atOnce: maxOpenedAtOnce, renewals: &renewals{}, removed: map[string]string{}, homesChosen: map[string]bool{}}
 }
 
 // rebuild loads everything from the store.
@@ -101,6 +104,8 @@ func (t *leaderState) applyChanges(v *store.View, dirty []store.Dirty) {
 			t.applyService(v, d.ID)
 		case api.KindContainerAttachment:
 			t.applyAttachment(v, d.ID)
+		case api.KindVolume:
+			t.applyVolume(v, d)
 		case api.KindCluster:
 			t.applyCluster(v, d)
 		}
@@ -241,6 +246,7 @@ func (t *leaderState) round(ctx context.Context, v *store.View, now time.Time) {
 		}
 	}
 	t.leases.begin(v)
+	clear(t.homesChosen)
 	t.assignAttachments(ctx, v)
 	t.wakeWaiting(now)
 	t.followRemoved(v)
@@ -325,10 +331,13 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 			}
 			return t.mayReturn(v, s)
 		},
-		takes:     t.taker(v),
+		takes:     t.taker(v, s),
 		leaseEnd:  func(task *api.Task) time.Time { return t.renewals.end(v, task) },
 		namesakes: t.namesakes(v, s),
 		recovered: t.recovered,
+	}
+	if s != nil && (len(s.Homes) > 0 || v.Volumes.Len() > 0) {
+		in.pins = func(spec *swarm.ServiceSpec, slot int) pin { return pinOf(v, s, spec, slot) }
 	}
 	for r := range v.Revisions.By(store.ByService, id) {
 		in.revisions[r.ID] = r
@@ -338,7 +347,7 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 
 // taker returns a function that asks the nodes on behalf of a plan. All nodes are asked
 // once per revision: whether another task is gone matters only on its own node.
-func (t *leaderState) taker(v *store.View) func(r *api.Revision, gone *api.Task) string {
+func (t *leaderState) taker(v *store.View, s *api.Service) func(r *api.Revision, gone *api.Task) string {
 	type answer struct {
 		q   scheduler.Request
 		why string // "" if some node takes one more
@@ -353,9 +362,13 @@ func (t *leaderState) taker(v *store.View) func(r *api.Revision, gone *api.Task)
 			}
 			asked[r.ID] = a
 		}
-		switch {
+		switch pin := pinOf(v, s, &r.Spec, gone.Slot); {
 		case a.bad != nil:
 			return a.bad.Error()
+		case pin.wait:
+			return pin.refusal().Error()
+		case pin.nodeID != "":
+			return t.nodes.RefusalWithVolume(pin.restrict(v, a.q), gone)
 		case gone.Home == "" && a.why == "":
 			return ""
 		}

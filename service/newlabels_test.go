@@ -23,7 +23,7 @@ func TestNewLabelPlacement(t *testing.T) {
 		}
 		view := w.store.View()
 		rev, _ := view.Revisions.Get(w.service().Revision)
-		verdicts, err := Explain(view, rev)
+		verdicts, err := Explain(view, rev, 1)
 		if err != nil || len(verdicts) != 2 {
 			t.Fatalf("%v, %v", verdicts, err)
 		}

@@ -71,7 +71,7 @@ func (p *planner) starts(s *slot, t *task) bool {
 func (p *planner) inTheWay(old *task) bool {
 	r, ok := p.revisions[p.service.Revision]
 	return ok && p.takes != nil && p.config().Order == swarm.UpdateOrderStartFirst && p.takes(r, old.Task) == "" &&
-		p.takes(r, &api.Task{NodeID: old.NodeID, Home: old.Home}) != ""
+		p.takes(r, &api.Task{NodeID: old.NodeID, Slot: old.Slot, Home: old.Home}) != ""
 }
 
 // makeRoom stops an old task that is in the way of its replacement: one at a time,

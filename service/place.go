@@ -124,9 +124,10 @@ func (t *leaderState) placer(v *store.View, p *planner, revision string, err err
 
 // place assigns a node and addresses to a task, or records why there are none.
 func (pl *placer) place(p *planner, t *task) error {
-	spot, err := pl.find(t.Task)
+	pin := p.pin(t)
+	spot, err := pl.find(t, pin)
 	if err != nil {
-		if t.Status.Err != err.Error() {
+		if t.Status.Err != err.Error() && !errors.Is(err, errVolumeWait) {
 			t.edit().Status = swarm.TaskStatus{
 				Timestamp: p.now, State: swarm.TaskStatePending, Message: "pending task scheduling", Err: err.Error(),
 			}
@@ -139,6 +140,7 @@ func (pl *placer) place(p *planner, t *task) error {
 	if !inBackoff(n) {
 		n.Status.Err = ""
 	}
+	pl.claim(t, pin)
 	return nil
 }
 
@@ -149,15 +151,18 @@ type placement struct {
 	generic  []swarm.GenericResource
 }
 
-func (pl *placer) find(t *api.Task) (s placement, err error) {
+func (pl *placer) find(t *task, pin pin) (s placement, err error) {
 	if pl.err != nil {
 		return s, pl.err
 	}
-	if t.Home != "" {
+	switch {
+	case t.Home != "":
 		s.nodeID = t.Home
-		s.generic, err = pl.pass.PlaceOn(t)
-	} else {
-		s.nodeID, s.generic, err = pl.pass.Place(t)
+		s.generic, err = pl.pass.PlaceOn(t.Task)
+	case pin.wait || len(pin.volumes) > 0:
+		s.nodeID, s.generic, err = pl.placeWithData(t, pin)
+	default:
+		s.nodeID, s.generic, err = pl.pass.Place(t.Task)
 	}
 	if err != nil {
 		return s, err

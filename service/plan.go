@@ -31,6 +31,8 @@ type input struct {
 	// takes returns why no node would take a task of a revision if another task were
 	// gone; "" if one would. Nil accepts everything.
 	takes func(r *api.Revision, gone *api.Task) string
+	// pins returns what the volumes of a spec demand of the tasks in a slot. Nil: there are none with a home.
+	pins func(spec *swarm.ServiceSpec, slot int) pin
 	// leaseEnd returns when the lease of an exclusive task ends, unless it is renewed.
 	leaseEnd  func(*api.Task) time.Time
 	namesakes []namesake
@@ -85,6 +87,8 @@ type task struct {
 	gone     bool      // the plan deletes it
 	outgoing bool      // it must leave its node, and runs until its replacement does
 	rests    bool      // it ended recently; its replacement waits for the restart delay
+	// homes are the volumes that get its node as their home.
+	homes []*api.Volume
 }
 
 // edit returns the task for writing. The stored object is not changed.

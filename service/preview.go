@@ -29,11 +29,11 @@ func Preview(v *store.View, changes []PlannedChange) []api.Preview {
 		of, _ := v.Revisions.Get(t.Revision)
 		s.SetTask(t, of)
 	}
-	out := make([]api.Preview, len(changes))
+	out, homes := make([]api.Preview, len(changes)), map[string]string{}
 	for i, c := range changes {
 		switch {
 		case c.Next != nil:
-			out[i] = preview(v, s, c)
+			out[i] = preview(v, s, c, homes)
 		case c.Old != nil:
 			for t := range v.Tasks.By(store.ByService, c.Old.ID) {
 				s.RemoveTask(t.ID)
@@ -81,7 +81,7 @@ func goesOn(v *store.View, c PlannedChange, constraints []scheduler.Constraint) 
 	}
 }
 
-func preview(v *store.View, s *scheduler.State, c PlannedChange) (p api.Preview) {
+func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[string]string) (p api.Preview) {
 	id, spec := c.Next.ID, &c.Next.Spec
 	if p.Starts = startsLater(c); p.Starts != "" {
 		for t := range v.Tasks.By(store.ByService, id) {
@@ -137,7 +137,7 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange) (p api.Preview)
 	pass := s.Pass(q)
 	for n := p.Kept; n < want; n++ {
 		t := &api.Task{Meta: api.Meta{ID: id + "/" + strconv.Itoa(n)}, ServiceID: id, DesiredState: swarm.TaskStateRunning}
-		node, _, err := pass.Place(t)
+		node, err := previewPlace(v, s, pass, pinOf(v, c.Next, spec, n+1), t, homes)
 		if err != nil {
 			if !global || p.Kept+len(p.Nodes) == 0 {
 				p.Waiting, p.Why = want-n, err.Error()
@@ -157,6 +157,27 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange) (p api.Preview)
 		p.StopsFirst = blocked
 	}
 	return p
+}
+
+// previewPlace places one task. homes has the nodes that new volumes have got so far, by their names.
+func previewPlace(v *store.View, s *scheduler.State, pass *scheduler.Pass, pin pin, t *api.Task, homes map[string]string) (nodeID string, err error) {
+	switch {
+	case pin.why != "":
+		return "", pin.refusal()
+	case len(pin.volumes) == 0:
+		nodeID, _, err = pass.Place(t)
+		return nodeID, err
+	}
+	for _, vol := range pin.volumes {
+		if pin.nodeID == "" {
+			pin.name, pin.nodeID = vol.Name, homes[vol.Name]
+		}
+	}
+	nodeID, _, err = s.PlaceWithVolume(pin.restrict(v, pass.Request()), t)
+	for _, vol := range pin.volumes {
+		homes[vol.Name] = nodeID
+	}
+	return nodeID, err
 }
 
 // noRoomBeside returns why no node would take a new task while the old ones still run;

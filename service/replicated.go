@@ -22,7 +22,7 @@ func (p *planner) evict() {
 	moving := p.moving()
 	for _, s := range p.slots {
 		for _, t := range s.wanted() {
-			t.outgoing = movable && (t.serves() && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) || p.keepsLease(t))
+			t.outgoing = movable && (t.serves() && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) && p.mayOutlast(t) || p.keepsLease(t))
 		}
 		for _, t := range s.wanted() {
 			if t.NodeID == "" || t.over() || p.mayStay(t) || p.returns(t) {
@@ -78,7 +78,7 @@ func (p *planner) replaceOutgoing(s *slot) {
 	for _, next := range s.wanted() {
 		free := last.Leave && p.mayStay(last) // to stay
 		switch {
-		case p.keepsLease(last):
+		case p.keepsLease(last), p.pin(last).prepare:
 		case free && next.NodeID == last.NodeID || free && p.replacementFailed(next, last):
 			p.cancelMove(s, last)
 			return
@@ -140,7 +140,7 @@ func (p *planner) unschedulable(t *task) bool {
 
 func (p *planner) mayStay(t *task) bool {
 	n := p.node(t.NodeID)
-	return n != nil && n.Status.State != swarm.NodeStateDown && scheduler.Eligible(n, p.request(t.Revision))
+	return n != nil && n.Status.State != swarm.NodeStateDown && scheduler.Eligible(n, p.request(t.Revision)) && p.withData(t)
 }
 
 // request returns what a revision requires of nodes, parsed once for all its tasks. What cannot be
@@ -214,7 +214,7 @@ func (p *planner) promote() {
 				// the same node.
 				t.edit().DesiredState = swarm.TaskStateReady
 			}
-			if t.DesiredState != swarm.TaskStateReady || t.over() {
+			if t.over() || p.heldByVolumes(t) || t.DesiredState != swarm.TaskStateReady {
 				continue
 			}
 			if p.waitsToRestart(t) {

@@ -55,7 +55,8 @@ func (p *planner) scale() {
 }
 
 // slotsToRemove chooses the slots to remove: first those that do not run, then those on
-// the nodes with most tasks of the service, and of these the newest.
+// the nodes with most tasks of the service, and of these the newest. If each has data of its
+// own, they are the last: which data is in use must follow from the number of replicas.
 func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 	type candidate struct {
 		*slot
@@ -63,6 +64,9 @@ func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 		nth     int // counts the service's tasks on this node
 	}
 	slices.SortFunc(filled, func(a, b *slot) int { return cmp.Compare(a.number, b.number) })
+	if p.hasSlotVolumes() {
+		return filled[len(filled)-n:]
+	}
 	perNode := map[string]int{}
 	var all []candidate
 	for _, s := range filled {

@@ -69,7 +69,7 @@ const maxSleep = time.Minute
 // Run works until ctx ends, which is when this manager stops leading. It may be called
 // again. If nothing has to change, a new leader changes nothing.
 func (o *Orchestrator) Run(ctx context.Context) error {
-	feed := o.store.Watch(api.KindCluster, api.KindNode, api.KindService, api.KindTask, api.KindNetwork, api.KindContainerAttachment)
+	feed := o.store.Watch(api.KindCluster, api.KindNode, api.KindService, api.KindTask, api.KindNetwork, api.KindContainerAttachment, api.KindVolume)
 	defer feed.Close()
 	timer := time.NewTimer(0)
 	defer timer.Stop()

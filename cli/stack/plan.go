@@ -239,7 +239,7 @@ func planServices(ctx context.Context, p *Plan, d *deployment, has parts, secret
 		return err
 	}
 	for i, preview := range previews[:removed] {
-		if preview.Refused != "" {
+		if preview.Refused != "" || len(preview.Volumes) > 0 {
 			p.Changes[removals[i]].Preview = &preview
 		}
 	}
@@ -362,6 +362,9 @@ func writePreview(p *format.Page, v api.Preview) {
 	}
 	for _, warning := range v.Warnings {
 		p.Line("    warning: %s", warning)
+	}
+	for _, volume := range v.Volumes {
+		p.Line("    %s", volume)
 	}
 	if v.Starts != "" {
 		p.Line("    starts %s", v.Starts)

@@ -90,6 +90,7 @@ func Bootstrap(f BootstrapConfig) (*InitialObjects, error) {
 			IPv6Pool:        pool6,
 			DataPathPort:    port,
 			TraefikLabels:   true,
+			VolumeHomes:     true,
 			AuditLog:        true,
 			Lock:            foundingLock(spec.EncryptionConfig.AutoLockManagers, f.UnlockKey),
 		},

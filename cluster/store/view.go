@@ -9,7 +9,7 @@ import (
 
 // Names of the indexes.
 const (
-	ByName    = "name"    // nodes (hostname), services, networks, registries (host), tokens, roles, quotas (stack), policies, verdicts (digest); current secrets and configs
+	ByName    = "name"    // nodes (hostname), services, networks, volumes, registries (host), tokens, roles, quotas (stack), policies, verdicts (digest); current secrets and configs
 	ByVersion = "version" // secrets and configs: also the old versions of a name
 	ByService = "service" // tasks, revisions
 	ByNode    = "node"    // tasks, container attachments
@@ -38,6 +38,7 @@ type View struct {
 	Chunks               Table[*api.Chunk]
 
 	Registries Table[*api.Registry]
+	Volumes    Table[*api.Volume]
 
 	Tokens   Table[*api.Token]
 	Roles    Table[*api.Role]
@@ -53,7 +54,7 @@ type View struct {
 }
 
 // tableCount is the number of tables.
-const tableCount = 19
+const tableCount = 20
 
 // Files returns the table of secrets or of configs.
 func (v *View) Files(kind api.Kind) *Table[*api.File] {
@@ -141,6 +142,8 @@ func newView() *View {
 		Chunks:  newTable[api.Chunk](api.KindChunk),
 		Registries: newTable(api.KindRegistry,
 			Index[*api.Registry]{Name: ByName, Unique: true, Keys: func(r *api.Registry) []string { return one(r.Host) }}),
+		Volumes: newTable(api.KindVolume,
+			Index[*api.Volume]{Name: ByName, Unique: true, Keys: func(v *api.Volume) []string { return one(v.Name) }}),
 		Tokens: newTable(api.KindToken,
 			Index[*api.Token]{Name: ByName, Unique: true, Keys: func(t *api.Token) []string { return one(t.Name) }}),
 		Roles: newTable(api.KindRole,
@@ -205,7 +208,7 @@ func (v *View) tables() [tableCount]**rows {
 		&v.Clusters.rows, &v.Nodes.rows, &v.Services.rows, &v.Revisions.rows, &v.Tasks.rows, &v.Networks.rows,
 		&v.Secrets.rows, &v.Configs.rows, &v.Chunks.rows, &v.Registries.rows, &v.ContainerAttachments.rows,
 		&v.Tokens.rows, &v.Roles.rows, &v.Quotas.rows, &v.Policies.rows, &v.Verdicts.rows,
-		&v.Audits.rows, &v.AuditBlocks.rows, &v.AuditDeliveries.rows,
+		&v.Audits.rows, &v.AuditBlocks.rows, &v.AuditDeliveries.rows, &v.Volumes.rows,
 	}
 }
 

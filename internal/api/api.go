@@ -33,6 +33,7 @@ const (
 	KindConfig              Kind = "config"
 	KindChunk               Kind = "piece"
 	KindRegistry            Kind = "registry"
+	KindVolume              Kind = "volume"
 
 	KindToken   Kind = "token"
 	KindRole    Kind = "role"
@@ -94,6 +95,9 @@ type Cluster struct {
 	// TraefikLabels makes managers read labels for Traefik. It is set for clusters that were
 	// created since they can; in older ones, a label of the cluster may.
 	TraefikLabels bool `json:",omitempty"`
+	// VolumeHomes gives volumes a home without their asking. It is set for clusters that were created
+	// since they can have one; a label of the cluster overrides it.
+	VolumeHomes bool `json:",omitempty"`
 	// AuditLog makes managers keep one without being told. It is set for clusters that were
 	// created since they can: managers of earlier releases could not go on with it after a
 	// downgrade.
@@ -287,6 +291,8 @@ type Service struct {
 	// CanaryBase is what the tasks of the present version were when this new version of it was made; nil
 	// for other services, and if an earlier release stored it.
 	CanaryBase *swarm.TaskSpec `json:",omitempty"`
+	// Homes are the sources of the mounts whose volumes get a home if they have none yet.
+	Homes []string `json:",omitempty"`
 }
 
 // Revision is an immutable copy of a service's spec. It is stored once and tasks only
@@ -331,6 +337,8 @@ type Task struct {
 	Networks     []Attachment
 	// Generic lists the generic resources of the node that the task got.
 	Generic []swarm.GenericResource `json:",omitempty"`
+	// Volumes are those with a home that it mounts; they are set with its node.
+	Volumes []TaskVolume `json:",omitempty"`
 	// NotBefore keeps a replacement at desired state READY until its backoff has
 	// passed.
 	NotBefore time.Time

@@ -13,10 +13,10 @@ const (
 	FeatureLabels Feature = "labels"
 )
 
-// Features returns what this release can do on every node. Daemons of release 51ccca4 ask for all
-// but the last.
+// Features returns what this release can do on every node. Daemons of release 51ccca4 ask for those
+// before FeatureLabels.
 func Features() []Feature {
-	return []Feature{"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels}
+	return []Feature{"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels, FeatureVolumes}
 }
 
 // UnknownLabel returns a label of a service or the cluster that a node does not know, by its features; nil if it

@@ -18,7 +18,13 @@ func TestFormats(t *testing.T) {
 			KindSecret, KindConfig, KindChunk, KindRegistry, Kind(RotationTrust), Kind(RotationIssue),
 			KindToken, KindRole, KindQuota, KindPolicy, KindVerdict, KindAudit, KindAuditBlock, KindAuditDelivery,
 		},
+		"volume": new(Volume),
+		"volume-words": []string{
+			string(KindVolume), string(VolumeLocating), string(VolumeShared), string(VolumeRemoving), string(OperationMove), string(OperationFailover), string(OperationBackup),
+			string(OperationRestore), string(PhaseCopying), string(PhasePreparing), string(PhaseStopping), string(PhaseArriving),
+		},
 		// Exchanged with clients.
+		"volume-status": new(VolumeStatus), "volume-move": new(VolumeMove), "volume-change": new(VolumeChange), "backup-request": new(BackupRequest), "started": new(Started),
 		"client-cert-request": new(ClientCertRequest), "client-cert": new(ClientCert), "explanation": new(Explanation),
 		"revision-summary": new(RevisionSummary), "preview-request": new(PreviewRequest), "preview": new(Preview),
 		"rebalance": new(Rebalance), "usage": new(ClusterUsage), "usage-history": new(UsageHistory), "disk": new(ClusterDisk), "local-image": new(LocalImage), "targets": new(TargetGroup), "run-summary": new(RunSummary),

@@ -140,7 +140,7 @@ func ParseBandwidth(s string) (perSecond uint64, err error) {
 		return 0, fmt.Errorf("%q has no unit: write %sMB/s", s, strings.TrimSuffix(s, "/s"))
 	}
 	if n < minBandwidth {
-		return 0, fmt.Errorf("%q is too little for images: at least 100kB/s, or 0 for no limit", s)
+		return 0, fmt.Errorf("%q is too little: at least 100kB/s, or 0 for no limit", s)
 	}
 	return uint64(n), nil
 }

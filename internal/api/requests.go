@@ -47,6 +47,8 @@ type Preview struct {
 	// Starts is set if the service is a job that the request does not start, and says when
 	// it does. Until then its tasks go on as they are.
 	Starts string `json:",omitempty"`
+	// Volumes says of each named volume what becomes of it.
+	Volumes []string `json:",omitempty"`
 	// Warnings are what the user should know of the service, though it is no error.
 	Warnings []string `json:",omitempty"`
 }

@@ -136,6 +136,10 @@ func describe(v *store.View, was, is api.Object) (d description, ok bool) {
 		return d.file(v, was, is)
 	case *api.Network:
 		d.name, d.stack = o.Spec.Name, o.Spec.Labels[api.StackLabel]
+	case *api.Volume:
+		d.name, d.stack = o.Name, o.Labels[api.StackLabel]
+		d.Changes = diff(was, is, func(a, b *api.Volume) []string { return factChanges(volumeFacts(v, a), volumeFacts(v, b)) })
+		d.Changes = append(d.Changes, diff(was, is, func(a, b *api.Volume) []string { return specs.NameChanges("label ", a.Labels, b.Labels) })...)
 	case *api.Registry:
 		d.name = o.Host
 		d.Changes = diff(was, is, func(a, b *api.Registry) []string { return specs.FieldChanges(*a, *b, "Meta") })

@@ -38,7 +38,7 @@ func shownLabels() []string {
 }
 
 // shownClusterLabels are those of the cluster.
-var shownClusterLabels = []string{allowPrivileged, TraefikLabels}
+var shownClusterLabels = []string{allowPrivileged, TraefikLabels, api.VolumeHomesLabel}
 
 func serviceFacts(s *swarm.ServiceSpec) []fact {
 	image := ""

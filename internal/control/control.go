@@ -4,6 +4,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,10 @@ type Config struct {
 	Canaries     CanaryReader // nil: new versions end and stay by hand only
 	Resolver     Resolver     // nil: nobody looks for the hosts of HTTP routes
 	Facts        ImageFacts   // nil: policies can check only names and specs
-	Log          *zap.Logger
+	Volumes      VolumeNodes  // nil: no node answers about volumes
+	// Transferred returns the bytes of the present phase of an operation with volumes; nil: unknown.
+	Transferred func(*api.VolumeOperation) uint64
+	Log         *zap.Logger
 }
 
 // Control is what an operation works with. Its methods are safe for concurrent use.
@@ -97,6 +101,8 @@ type core struct {
 	Canaries     CanaryReader
 	Facts        ImageFacts
 	Resolver     Resolver
+	Volumes      VolumeNodes
+	Transferred  func(*api.VolumeOperation) uint64
 
 	refused *audit.Collector // see Refused
 }
@@ -105,7 +111,7 @@ type core struct {
 func New(c Config) *Control {
 	return &Control{core: &core{
 		Store: c.Store, Ports: c.Ports, Images: c.Images, Usage: c.Usage, Disks: c.Disks, Members: c.Members, Scaling: c.Autoscaling, Routes: route.NewCompiler(), claims: map[string]claims{}, Certificates: c.Certificates, Canaries: c.Canaries, refused: audit.NewCollector(), Resolver: c.Resolver, Facts: c.Facts,
-		Log: c.Log.Named("control"), Now: time.Now,
+		Volumes: cmp.Or[VolumeNodes](c.Volumes, noVolumeNodes{}), Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
 	}}
 }
 

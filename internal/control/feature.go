@@ -3,6 +3,7 @@ package control
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -39,6 +40,9 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 		if l := api.UnknownLabel(c.Spec.Labels, features); l != nil {
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("the swarm has a label %s, which %s", l.Label, remedy))
 		}
+	}
+	if !slices.Contains(features, api.FeatureVolumes) && hasHomes(v) {
+		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has volumes with a home, a feature which " + remedy)
 	}
 	for s := range v.Services.All() {
 		if l := api.UnknownLabel(s.Spec.Labels, features); l != nil {

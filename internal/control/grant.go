@@ -234,6 +234,8 @@ func subjectOf(v *store.View, o api.Object) subject {
 		return subject{kind, o.Spec.Name, o.Spec.Labels[api.StackLabel]}
 	case *api.Network:
 		return subject{access.Networks, o.Spec.Name, o.Spec.Labels[api.StackLabel]}
+	case *api.Volume:
+		return subject{access.Services, "volume " + o.Name, o.Labels[api.StackLabel]}
 	case *api.Quota:
 		return subject{access.Quotas, "", o.Stack}
 	case *api.Node:

@@ -33,13 +33,13 @@ const (
 
 // ValidateClusterLabels rejects unknown settings of the cluster.
 func ValidateClusterLabels(labels map[string]string) error {
-	known := append([]string{allowPrivileged, acmeURL, acmeEmail, acmeRoot, TraefikLabels, api.TrustedProxiesLabel, api.OIDCLabel, BackupEvery, api.ImageGCLabel, api.ImageLimitLabel, api.ConsoleLabel, api.AddressesLabel}, audit.Labels()...)
+	known := append([]string{allowPrivileged, acmeURL, acmeEmail, acmeRoot, TraefikLabels, api.TrustedProxiesLabel, api.OIDCLabel, BackupEvery, api.ImageGCLabel, api.ImageLimitLabel, api.ConsoleLabel, api.AddressesLabel, api.VolumeHomesLabel}, audit.Labels()...)
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		if strings.HasPrefix(label, api.SettingPrefix) && !slices.Contains(known, label) {
 			return Invalid("label %q: no such setting of a swarm; there are %s", label, strings.Join(known, ", "))
 		}
 	}
-	for _, label := range []string{allowPrivileged, TraefikLabels} {
+	for _, label := range []string{allowPrivileged, TraefikLabels, api.VolumeHomesLabel} {
 		if v, set := labels[label]; set {
 			if _, err := strconv.ParseBool(v); err != nil {
 				return Invalid("label %s=%s: must be true or false", label, v)

@@ -36,6 +36,7 @@ func (q *Request) filters() (all []filter, own int) {
 			all = append(all, f)
 		}
 	}
+	add(q.Volume != nil, q.Volume)
 	add(len(q.Constraints) > 0, constraints(q.Constraints))
 	add(len(q.Platforms) > 0, platforms(q.Platforms))
 	add(len(q.Plugins) > 0, pluginNames(q.Plugins))

@@ -7,6 +7,9 @@ import (
 	"shoal/internal/api"
 )
 
+// NoSuitableNode begins the reason of a task that all nodes refuse.
+const NoSuitableNode = "no suitable node"
+
 // refusals records which nodes refused a request, by filter.
 type refusals struct {
 	filters []filter
@@ -40,9 +43,9 @@ func (r *refusals) explain() string {
 	own, spec := r.reasons(0, r.own), r.reasons(r.own, len(r.filters))
 	slices.Reverse(own)
 	if all := append(spec, own...); len(all) > 0 {
-		r.said = "no suitable node (" + strings.Join(all, "; ") + ")"
+		r.said = NoSuitableNode + " (" + strings.Join(all, "; ") + ")"
 	} else {
-		r.said = "no suitable node (the cluster has no nodes)"
+		r.said = NoSuitableNode + " (the cluster has no nodes)"
 	}
 	return r.said
 }
@@ -100,13 +103,16 @@ func (s *State) Explain(q Request) []NodeFit {
 	filters, _ := q.filters()
 	out := make([]NodeFit, 0, len(s.nodes))
 	s.order.Scan(func(r rank) bool {
-		n := s.nodes[r.id]
-		fit := NodeFit{NodeID: n.ID}
-		if i := slices.IndexFunc(filters, func(f filter) bool { return !f.accepts(n) }); i >= 0 {
-			fit.Why = filters[i].refusal(refused{nodes: []*node{n}, known: true})
-		}
-		out = append(out, fit)
+		out = append(out, NodeFit{NodeID: r.id, Why: firstRefusal(filters, s.nodes[r.id])})
 		return true
 	})
 	return out
+}
+
+// firstRefusal returns why a node that the reader knows takes no task; "" if it does.
+func firstRefusal(filters []filter, n *node) string {
+	if i := slices.IndexFunc(filters, func(f filter) bool { return !f.accepts(n) }); i >= 0 {
+		return filters[i].refusal(refused{nodes: []*node{n}, known: true})
+	}
+	return ""
 }

@@ -20,8 +20,9 @@ type Request struct {
 	Generic     []Amount
 	Plugins     []Plugin
 	Labels      map[string]string
-	Networks    bool // it is on a network of the cluster
-	Encrypted   bool // one of its networks is encrypted
+	Volume      *Volume // nil if it mounts none with a home
+	Networks    bool    // it is on a network of the cluster
+	Encrypted   bool    // one of its networks is encrypted
 	// On lists its networks of the cluster, and Pools the address pools of those that
 	// may grow.
 	On     []*api.Network

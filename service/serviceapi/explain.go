@@ -16,6 +16,7 @@ import (
 	"shoal/service"
 	"shoal/service/admission"
 	"shoal/service/scheduler"
+	"shoal/service/volumeapi"
 )
 
 // Explain says why the tasks of a service, or a single task, do not run, and whether
@@ -64,11 +65,15 @@ func explainService(c *control.Control, v *store.View, s *api.Service) (api.Expl
 	slices.SortFunc(waiting, func(a, b *api.Task) int {
 		return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.Home, b.Home), a.CreatedAt.Compare(b.CreatedAt))
 	})
+	slot := 1
+	if len(waiting) > 0 {
+		slot = waiting[0].Slot
+	}
 	for _, t := range waiting {
 		e.Tasks = append(e.Tasks, taskReason(v, t))
 	}
 	var err error
-	e.Nodes, err = verdicts(v, s.ID, s.Revision)
+	e.Nodes, err = verdicts(v, s.ID, s.Revision, slot)
 	return e, err
 }
 
@@ -81,7 +86,7 @@ func explainTask(c *control.Control, v *store.View, t *api.Task) (api.Explanatio
 		return e, nil // it already had a node
 	}
 	var err error
-	e.Nodes, err = verdicts(v, t.ServiceID, t.Revision)
+	e.Nodes, err = verdicts(v, t.ServiceID, t.Revision, t.Slot)
 	if t.Home != "" { // no other node is possible
 		e.Nodes = slices.DeleteFunc(e.Nodes, func(n api.NodeVerdict) bool { return n.ID != t.Home })
 	}
@@ -92,7 +97,7 @@ func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []st
 	if s.Settings().Stopped {
 		notes = append(notes, fmt.Sprintf("the service is stopped: 'shoal service start %s' starts it", s.Spec.Name))
 	}
-	notes = slices.Concat(notes, misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s), absentClients(v, s), missingRuntime(v, s), silentPorts(v, s))
+	notes = slices.Concat(notes, misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s), absentClients(v, s), missingRuntime(v, s), silentPorts(v, s), volumeapi.Notes(v, s))
 	if s.Schedule != nil && !s.Settings().Stopped {
 		notes = append(notes, scheduleNote(c, v, s))
 	}
@@ -179,12 +184,12 @@ func whyNotRestarted(v *store.View, t *api.Task) string {
 	}
 }
 
-func verdicts(v *store.View, serviceID, revision string) ([]api.NodeVerdict, error) {
+func verdicts(v *store.View, serviceID, revision string, slot int) ([]api.NodeVerdict, error) {
 	r, ok := v.Revisions.Get(revision)
 	if !ok {
 		return nil, nil
 	}
-	all, err := service.Explain(v, r)
+	all, err := service.Explain(v, r, slot)
 	if err != nil {
 		return nil, err
 	}

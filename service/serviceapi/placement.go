@@ -14,6 +14,7 @@ import (
 	"shoal/lb/routeapi"
 	"shoal/service/admission"
 	"shoal/service/scheduler"
+	"shoal/service/volumeapi"
 )
 
 // Warnings returns what a service asks for that Swarm accepts but that has no effect,
@@ -26,7 +27,7 @@ func Warnings(ctx context.Context, c *control.Control, ref string) []string {
 		return nil // removed in the meantime
 	}
 	routes := routeapi.Compile(c, v)
-	out := slices.Concat(misplacedSettings(s), routes.Warnings(s), scrapeProblems(v, s), preferProblems(v, s), admission.Warnings(v, s.Problems))
+	out := slices.Concat(misplacedSettings(s), routes.Warnings(s), scrapeProblems(v, s), preferProblems(v, s), admission.Warnings(v, s.Problems), volumeapi.Warnings(v, s))
 	if s.Previous != nil || s.Spec.Labels[api.StackLabel] == "" { // else the others of a new stack may follow
 		out = append(out, absentClients(v, s)...)
 	}

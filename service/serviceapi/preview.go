@@ -1,6 +1,7 @@
 package serviceapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"shoal/network/networkapi"
 	"shoal/service"
 	"shoal/service/admission"
+	"shoal/service/volumeapi"
 )
 
 // Preview returns what would happen to services if they were created or updated:
@@ -39,11 +41,15 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 	for i, made := range r.made {
 		planned[i] = service.PlannedChange{Old: made.old, Next: made.next}
 	}
-	out := service.Preview(r.after, planned)
+	homed := volumeapi.Rehearse(ctx, c, r.last)
+	out := service.Preview(homed, planned)
 	for i, err := range r.refused {
-		if out[i].Warnings = notes[i]; err != nil {
+		if err != nil {
 			out[i] = api.Preview{Refused: withoutNewIDs(err.Error(), r.made)}
+			continue
 		}
+		made := r.made[i]
+		out[i].Warnings, out[i].Volumes = notes[i], volumeapi.Describe(homed, cmp.Or(made.next, made.old), made.next == nil)
 	}
 	return out, nil
 }
@@ -61,6 +67,7 @@ func withoutNewIDs(text string, made []outcome) string {
 // rehearsal is what changes would lead to.
 type rehearsal struct {
 	before, after *store.View
+	last          *store.Tx // its view is after
 	made          []outcome
 	refused       []error // that the requests would get; nil for those that succeed
 }
@@ -86,7 +93,7 @@ func rehearse(ctx context.Context, c *control.Control, changes []*change) rehear
 				r.refused[i] = c.Permit(next)
 			}
 		}
-		if r.after = &tx.View; len(open) == 0 {
+		if r.last, r.after = tx, &tx.View; len(open) == 0 {
 			return r
 		}
 		var others errgroup.Group
@@ -145,7 +152,7 @@ func deploymentNotes(ctx context.Context, c *control.Control, r rehearsal) [][]s
 		if !ok {
 			continue // a later request removes it
 		}
-		notes[i] = slices.Concat(admission.Warnings(r.after, s.Problems), routes.Warnings(s), absentClients(r.after, s))
+		notes[i] = slices.Concat(admission.Warnings(r.after, s.Problems), routes.Warnings(s), absentClients(r.after, s), volumeapi.Warnings(r.after, s))
 		if owner != nil && asksForRoutes(s.Spec.Labels) { // one line about the user's own router is enough
 			notes[i] = append(notes[i], api.OwnRouter(owner.Spec.Name, owner.WebPorts()[0]))
 			owner = nil

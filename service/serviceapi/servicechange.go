@@ -18,6 +18,7 @@ import (
 	"shoal/service/admission"
 	"shoal/service/autoscale"
 	"shoal/service/specs"
+	"shoal/service/volumeapi"
 )
 
 // Every change of a service takes the same way, except the steps of service.Autoscaler. apply decides everything that depends on the
@@ -235,7 +236,7 @@ func earlier(c *control.Control, v *store.View, old *api.Service, ch *change) (w
 	return w, nil
 }
 
-// resolve finds what a service's spec names, and what it takes from others: ports and routes.
+// resolve finds what a service's spec names, and what it takes from others: ports, routes and volumes.
 func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) error {
 	if err := resolveNetworks(tx, &s.Spec); err != nil {
 		return err
@@ -246,6 +247,10 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	c.SetRequester(&tx.View, s, old) // compares specs, in which networks now have their IDs
 	if ch.Rollback && ch.To == "" && c.Grant().Everything() {
 		s.Requester = old.PreviousRequester // whoever rolls back did not write it
+	}
+	var err error
+	if s.Homes, err = volumeapi.Homes(&tx.View, s, old); err != nil {
+		return err
 	}
 	if err := fillEndpoint(&tx.View, s, old, ch.answers.ports); err != nil {
 		return err

@@ -1,0 +1,102 @@
+package api
+
+import "time"
+
+// FeatureVolumes: the daemon knows volumes with a home. A manager without it cannot read them.
+const FeatureVolumes Feature = "volumes"
+
+// VolumeFacts is what a node finds of a volume in its engine.
+type VolumeFacts struct {
+	Exists  bool   `json:",omitempty"`
+	HasData bool   `json:",omitempty"` // it is not empty
+	Driver  string `json:",omitempty"` // set if DriverKeepsData
+	// Labels are those of the engine's volume.
+	Labels map[string]string `json:",omitempty"`
+	// Others are the names of running containers with the volume that are no tasks.
+	Others []string `json:",omitempty"`
+	Bytes  *uint64  `json:",omitempty"` // nil if it was not measured in time
+}
+
+// NodeVolumes is the answer of a node about some volumes.
+type NodeVolumes struct {
+	Volumes map[string]VolumeFacts `json:",omitempty"` // those that exist, by name
+	Free    uint64                 // bytes on the file system of the engine's volumes
+	// Owners tells apart how engines map the users of containers to those of the host.
+	Owners string `json:",omitempty"`
+}
+
+// VolumeAnswers are those of the nodes that have answered, by their IDs.
+type VolumeAnswers map[string]NodeVolumes
+
+// Of returns what each node has found of one volume.
+func (a VolumeAnswers) Of(name string) map[string]VolumeFacts {
+	out := make(map[string]VolumeFacts, len(a))
+	for nodeID, n := range a {
+		out[nodeID] = n.Volumes[name]
+	}
+	return out
+}
+
+// VolumeJob is work with volumes that the leader gives a node. Every job can be repeated.
+type VolumeJob struct {
+	Kind    JobKind
+	Volumes []JobVolume
+	// Version names the data that a job sends, restores, or makes the volume. Without one, a copy gets
+	// a new one, and any will do to become the volume.
+	Version string `json:",omitempty"`
+	// To and ToAddr are the node that gets a copy.
+	To     string `json:",omitempty"`
+	ToAddr string `json:",omitempty"`
+	Limit  uint64 `json:",omitempty"`
+	Pause  bool   `json:",omitempty"` // containers pause while the last changes are read
+	Final  bool   `json:",omitempty"` // no container may use the volumes
+	// Until is part of the name of what the job sets aside; see AsideName.
+	Until time.Time `json:",omitzero"`
+	// Restored is set if what becomes the volume was restored, not copied.
+	Restored bool `json:",omitempty"`
+
+	Backup    *BackupPlan `json:",omitempty"`
+	ClusterID string      `json:",omitempty"`
+	Source    string      `json:",omitempty"` // see VolumeOperation
+	Snapshot  string      `json:",omitempty"`
+	TakeOver  bool        `json:",omitempty"`
+}
+
+// JobVolume is a volume that a job is about.
+type JobVolume struct {
+	Name   string
+	Labels map[string]string `json:",omitempty"`
+}
+
+// JobKind is what a job does.
+type JobKind string
+
+// The kinds of jobs.
+const (
+	JobSend       JobKind = "send"        // bring the copy on another node up to date
+	JobActivate   JobKind = "activate"    // make a copy, or what was restored, the volume
+	JobDropCopy   JobKind = "drop-copy"   // delete a copy, or what was restored
+	JobKeepAsCopy JobKind = "keep"        // make the volume a copy
+	JobSetAside   JobKind = "set-aside"   // give the volume's data another name
+	JobDelete     JobKind = "delete"      // delete the volume
+	JobBackup     JobKind = "backup"      // save the volume to a target
+	JobRestore    JobKind = "restore"     // restore a backup beside the volume
+	JobListBackup JobKind = "list-backup" // list what a target has of the volume
+)
+
+// CopyPermission is what a node asks the leader before another one, From, writes its copy of a volume.
+type CopyPermission struct{ Volume, From string }
+
+// JobResult is what a job came to.
+type JobResult struct {
+	Bytes map[string]uint64 `json:",omitempty"` // the size of each volume
+	Sent  uint64            `json:",omitempty"`
+	// Age is how long ago the data that was sent or saved was read last. The clocks of nodes may differ.
+	Age    time.Duration `json:",omitempty"`
+	Paused time.Duration `json:",omitempty"`
+	// Aside are the volumes of which data was set aside.
+	Aside     []string         `json:",omitempty"`
+	Snapshots []VolumeSnapshot `json:",omitempty"` // saved, restored or listed
+	// SSHHostKey is that of the target, which has to be the same from then on.
+	SSHHostKey string `json:",omitempty"`
+}

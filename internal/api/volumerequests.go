@@ -1,0 +1,116 @@
+package api
+
+import "time"
+
+// VolumeStatus is what clients see of a volume. Nodes and services have their names.
+type VolumeStatus struct {
+	Name     string
+	Stack    string            `json:",omitempty"`
+	Labels   map[string]string `json:",omitempty"`
+	Services []string
+	// PerNode is set if the volume has no home, and each node has its own.
+	PerNode bool   `json:",omitempty"`
+	Node    string `json:",omitempty"` // its home
+	NodeID  string `json:",omitempty"`
+	// State is one word, such as "ready" or "moving", and Problem what is wrong.
+	State   string
+	Problem string  `json:",omitempty"`
+	Notice  string  `json:",omitempty"` // see Volume
+	Bytes   *uint64 `json:",omitempty"` // nil if unknown
+	// WantedCopies counts its home, too.
+	WantedCopies int
+	CopyEvery    time.Duration    `json:",omitempty"`
+	Copies       []CopyStatus     `json:",omitempty"`
+	Former       []FormerStatus   `json:",omitempty"`
+	Operation    *OperationStatus `json:",omitempty"`
+	Outcome      *VolumeOutcome   `json:",omitempty"`
+	Backup       *BackupStatus    `json:",omitempty"`
+	// Starting is set from the end of a move, failover or restore until a task runs with the data.
+	Starting  bool      `json:",omitempty"`
+	CreatedAt time.Time `json:",omitzero"`
+}
+
+// CopyStatus is what clients see of a copy.
+type CopyStatus struct {
+	Node    string
+	At      time.Time `json:",omitzero"` // when its home had this data; zero until it is complete
+	Down    bool      `json:",omitempty"`
+	Problem string    `json:",omitempty"`
+}
+
+// FormerStatus is data that a node has kept, and that the cluster does not use.
+type FormerStatus struct {
+	Node   string
+	Volume string // its name in the node's engine
+	Until  time.Time
+}
+
+// OperationStatus is what clients see of an operation.
+type OperationStatus struct {
+	ID    string
+	Kind  OperationKind
+	Phase OperationPhase
+	Node  string `json:",omitempty"` // the next home
+	Bytes uint64 `json:",omitempty"` // that this phase has transferred
+}
+
+// BackupStatus is what clients see of a volume's backups.
+type BackupStatus struct {
+	Target     string
+	Every      time.Duration `json:",omitempty"`
+	Keep       int           `json:",omitempty"`
+	Verify     bool          `json:",omitempty"`
+	At         time.Time     `json:",omitzero"`
+	VerifiedAt time.Time     `json:",omitzero"`
+	Problem    string        `json:",omitempty"`
+}
+
+// VolumeMove asks for volumes to get another home.
+type VolumeMove struct {
+	Names []string
+	Node  string `json:",omitempty"` // "" for the best one
+	All   bool   `json:",omitempty"` // whatever has to move with them does
+	Limit uint64 `json:",omitempty"`
+	// Force lets a failover go on although the home is not lost.
+	Force bool `json:",omitempty"`
+}
+
+// VolumeChange changes the settings of a volume.
+type VolumeChange struct {
+	AddLabels    map[string]string `json:",omitempty"`
+	RemoveLabels []string          `json:",omitempty"`
+	// Home makes what a node has the volume's data; with Force, also if it has none.
+	Home  string `json:",omitempty"`
+	Force bool   `json:",omitempty"`
+	// NoSchedule ends the backups by a schedule.
+	NoSchedule bool `json:",omitempty"`
+}
+
+// BackupRequest asks for a backup of a volume, for a list of them, or for a restore. Without the URL of
+// a target, it is about the volume's last one.
+type BackupRequest struct {
+	BackupPlan
+	TakeOver bool `json:",omitempty"`
+	// Source is the name that the volume had when it was saved, and Snapshot the ID of one backup.
+	Source   string `json:",omitempty"`
+	Snapshot string `json:",omitempty"`
+	Node     string `json:",omitempty"` // that reads the target
+	Force    bool   `json:",omitempty"` // a restore may replace data
+}
+
+// Started is the answer to a request that starts an operation.
+type Started struct {
+	ID       string
+	Volumes  []string
+	Node     string   `json:",omitempty"`
+	Warnings []string `json:",omitempty"`
+}
+
+// VolumeSnapshot is one backup of a volume.
+type VolumeSnapshot struct {
+	ID    string
+	At    time.Time
+	Bytes uint64
+	Files uint64
+	Added uint64 // bytes that it added to the target
+}

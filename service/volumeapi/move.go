@@ -1,0 +1,206 @@
+package volumeapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/go-units"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/service"
+	"shoal/service/volumes"
+)
+
+// Move begins to move volumes to another node, with the services that mount them.
+func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Started, error) {
+	v := c.View()
+	survey := volumes.NewSurvey(v)
+	g, err := toMove(c, survey, m)
+	if err != nil {
+		return api.Started{}, err
+	}
+	from, to := g[0].Home, ""
+	if !survey.Up(from) {
+		return api.Started{}, refuse("volume %s cannot move: %s; %s", g[0].Name, survey.Away(from), survey.Remedy(g))
+	}
+	if to, err = nextHome(v, survey, g, m.Node); err != nil {
+		return api.Started{}, err
+	}
+	if err := mayMove(ctx, c, survey, g, to); err != nil {
+		return api.Started{}, err
+	}
+	started := api.Started{ID: api.NewID(), Volumes: g.Names(), Node: survey.NodeName(to)}
+	return started, update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
+		g, err := toMove(c, survey, m)
+		if err == nil && (g[0].Home != from || !slices.Equal(g.Names(), started.Volumes)) {
+			err = refuse("volume %s has changed meanwhile: try again", g[0].Name)
+		}
+		if err == nil {
+			g.Begin(api.VolumeOperation{ID: started.ID, Kind: api.OperationMove, From: from, To: to, Limit: m.Limit}, c.Now())
+		}
+		return g, err
+	})
+}
+
+// toMove returns the volumes that a request moves, unless it would surprise its user.
+func toMove(c *control.Control, survey *volumes.Survey, m api.VolumeMove) (volumes.Group, error) {
+	if len(m.Names) == 0 {
+		return nil, control.Invalid("no volume is named")
+	}
+	u, err := find(c, survey, m.Names[0])
+	if err != nil {
+		return nil, err
+	}
+	g := volumes.GroupOf(u)
+	for _, name := range m.Names[1:] {
+		if _, err := find(c, survey, name); err != nil {
+			return nil, err
+		}
+		if !slices.Contains(g.Names(), name) {
+			return nil, control.Invalid("volumes %s and %s are not used together on one node: name one at a time", u.Name, name)
+		}
+	}
+	for _, o := range g {
+		if err := idle(o); err != nil {
+			return nil, err
+		}
+		switch {
+		case o.Home == "":
+			return nil, refuse("volume %s has no data yet: the node of its first task becomes its home", o.Name)
+		case m.All:
+		case !slices.Contains(m.Names, o.Name):
+			return nil, refuse("service %s also mounts volume %s, and needs both on one node: name it, too, or add --all", strings.Join(names(o.Users), ", "), o.Name)
+		case len(o.Writers) > 1:
+			return nil, refuse("volume %s is written by the services %s: all of them have to stop and move; --all does that", o.Name, strings.Join(names(o.Writers), " and "))
+		}
+	}
+	return g, nil
+}
+
+// nextHome returns the node that a user has named, or else the best one, if the services of a group can run there.
+func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string) (string, error) {
+	refusal := refusals(v, g)
+	if ref != "" {
+		id, err := findNode(v, survey, ref)
+		if err != nil {
+			return "", err
+		}
+		if id == g[0].Home {
+			return "", refuse("volume %s is on node %s already", g[0].Name, survey.NodeName(id))
+		}
+		if why := refusal(id); why != "" {
+			return "", refuse("on node %s, %s", survey.NodeName(id), why)
+		}
+		return id, nil
+	}
+	first := ""
+	for _, n := range survey.Candidates(g) {
+		why := refusal(n.ID)
+		if why == "" {
+			return n.ID, nil
+		}
+		first = cmp.Or(first, fmt.Sprintf("on node %s, for one, %s", survey.NodeName(n.ID), why))
+	}
+	return "", refuse("no node can take volume %s: %s", g[0].Name, cmp.Or(first, "no other one is ready and active"))
+}
+
+// refusals returns a function that says why one of the services of a group cannot run on a node.
+func refusals(v *store.View, g volumes.Group) func(nodeID string) string {
+	users := g.Users()
+	asks := make([]func(string) string, len(users))
+	for i, s := range users {
+		asks[i] = service.RefusalAt(v, s)
+	}
+	return func(nodeID string) string {
+		for i, ask := range asks {
+			if why := ask(nodeID); why != "" {
+				return fmt.Sprintf("service %s cannot run: %s", users[i].Spec.Name, why)
+			}
+		}
+		return ""
+	}
+}
+
+// mayMove asks both nodes for what would make a move fail, or lose data.
+func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g volumes.Group, to string) error {
+	from := g[0].Home
+	answers, err := inspect(ctx, c, g.Names(), true, from, to)
+	if err != nil {
+		return err
+	}
+	source, target, needed := answers[from], answers[to], uint64(0)
+	if source.Owners != target.Owners {
+		return refuse("the engines of nodes %s and %s map users differently (userns-remap), so the files would belong to others", survey.NodeName(from), survey.NodeName(to))
+	}
+	for _, u := range g {
+		here, there := source.Volumes[u.Name], target.Volumes[u.Name]
+		wasHome := slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == to && h.Aside == "" })
+		switch {
+		case !here.Exists || !u.Created:
+			return refuse("node %s does not have volume %s, so there is nothing to move", survey.NodeName(from), u.Name)
+		case len(here.Others) > 0:
+			return refuse("volume %s is in use by container %s on node %s, which would not move with it: stop it first", u.Name, here.Others[0], survey.NodeName(from))
+		case len(there.Others) > 0:
+			return refuse("container %s on node %s uses a volume %s of its own: stop it first", there.Others[0], survey.NodeName(to), u.Name)
+		case there.HasData && !wasHome:
+			return refuse("node %s has a volume %s already, and it is not empty: look into it there, and remove it with \"docker volume rm %[2]s\"", survey.NodeName(to), u.Name)
+		}
+		if _, has := u.CopyOn(to); !has && !wasHome && here.Bytes != nil {
+			needed += *here.Bytes
+		}
+	}
+	if needed > target.Free {
+		return refuse("node %s has %s free, and the data takes %s", survey.NodeName(to), units.HumanSize(float64(target.Free)), units.HumanSize(float64(needed)))
+	}
+	return nil
+}
+
+// FailOver makes the copies on another node the volumes. What was written since they were made stays on
+// the old home, unused.
+func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (started api.Started, err error) {
+	if len(m.Names) != 1 {
+		return started, control.Invalid("name one volume: those that are used with it go along")
+	}
+	started.ID = api.NewID()
+	err = update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
+		u, err := find(c, survey, m.Names[0])
+		if err != nil {
+			return nil, err
+		}
+		g := volumes.GroupOf(u)
+		for _, o := range g {
+			if err := idle(o); err != nil && (o.Operation == nil || o.Operation.Phase != api.PhaseArriving || o.Problem == "") {
+				return nil, err
+			}
+		}
+		to := survey.BestCopy(g)
+		if m.Node != "" {
+			if to, err = findNode(v, survey, m.Node); err != nil {
+				return nil, err
+			}
+		}
+		switch home, _ := v.Nodes.Get(u.Home); {
+		case to == "":
+			return nil, refuse("no node that is up has a complete copy of volume %s; \"shoal volume restore\" brings a backup back", strings.Join(g.Names(), " with "))
+		case g.CopiedAt(to).IsZero() || to == u.Home:
+			return nil, refuse("node %s has no complete copy of volume %s", m.Node, strings.Join(g.Names(), " with "))
+		case m.Force || u.Operation != nil:
+		case survey.Up(u.Home):
+			return nil, refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; with --force, the service goes back to the data of its copy", survey.NodeName(u.Home), u.Name)
+		case home != nil && home.HostUp:
+			return nil, refuse("the host of node %s answers, so the service probably still runs there: start its daemon; with --force, it goes back to the data of its copy", survey.NodeName(u.Home))
+		}
+		started.Volumes, started.Node, started.Warnings = g.Names(), survey.NodeName(to), nil
+		if why := refusals(v, g)(to); why != "" {
+			started.Warnings = []string{fmt.Sprintf("on node %s, %s", started.Node, why)}
+		}
+		survey.FailOver(g, to, started.ID, c.Now().UTC())
+		return g, nil
+	})
+	return started, err
+}

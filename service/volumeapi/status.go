@@ -1,0 +1,163 @@
+package volumeapi
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/service/volumes"
+)
+
+// askTimeout bounds how long a request waits for what nodes find of volumes.
+const askTimeout = 5 * time.Second
+
+// List returns the volumes with a home, and the other named ones that services mount. With measure, their
+// homes are asked for their sizes; otherwise, and if that takes long, they are those of the last copy or backup.
+func List(ctx context.Context, c *control.Control, measure bool) []api.VolumeStatus {
+	v := c.Visible()
+	survey, out := volumes.NewSurvey(v), []api.VolumeStatus{}
+	for _, u := range survey.Volumes {
+		if _, hidden := c.View().Volumes.One(store.ByName, u.Name); u.Version != 0 || !hidden {
+			s := status(survey, u)
+			if s.Operation != nil && c.Transferred != nil {
+				s.Operation.Bytes = c.Transferred(u.Operation)
+			}
+			out = append(out, s)
+		}
+	}
+	if measure {
+		measured(ctx, c, out)
+	}
+	out = append(out, perNode(v, survey)...)
+	slices.SortFunc(out, func(a, b api.VolumeStatus) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+// In returns the volumes with a home in a state, without asking nodes.
+func In(v *store.View) (out []api.VolumeStatus) {
+	if v.Volumes.Len() == 0 {
+		return nil
+	}
+	survey := volumes.NewSurvey(v)
+	for _, u := range survey.Volumes {
+		out = append(out, status(survey, u))
+	}
+	return out
+}
+
+// Get is like List for one volume.
+func Get(ctx context.Context, c *control.Control, name string, measure bool) (api.VolumeStatus, error) {
+	all := List(ctx, c, false)
+	i := slices.IndexFunc(all, func(s api.VolumeStatus) bool { return s.Name == name })
+	if i < 0 {
+		return api.VolumeStatus{}, control.NotFound(api.KindVolume, name)
+	}
+	if measure {
+		measured(ctx, c, all[i:i+1])
+	}
+	return all[i], nil
+}
+
+func measured(ctx context.Context, c *control.Control, all []api.VolumeStatus) {
+	var names, homes []string
+	for _, s := range all {
+		if s.NodeID != "" {
+			names, homes = append(names, s.Name), append(homes, s.NodeID)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	answers := c.Volumes.InspectVolumes(ctx, names, true, homes...)
+	for i, s := range all {
+		n, answered := answers[s.NodeID]
+		vol, _ := c.View().Volumes.One(store.ByName, s.Name)
+		switch f := n.Volumes[s.Name]; {
+		case f.Bytes != nil:
+			all[i].Bytes = f.Bytes
+		case answered && !f.Exists && vol != nil && vol.Created && vol.Home == s.NodeID && s.State == stateReady:
+			all[i].State, all[i].Problem, all[i].Bytes = "missing", api.VolumeMissing(s.Name, s.Node), nil
+		}
+	}
+}
+
+const stateReady = "ready"
+
+func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
+	settings := volumes.GroupOf(u).Settings()
+	s := api.VolumeStatus{
+		Name: u.Name, Stack: u.Labels[api.StackLabel], Labels: u.Labels, Services: names(u.Users), NodeID: u.Home, Node: survey.NodeName(u.Home),
+		State: cmp.Or(string(u.State), stateReady), Problem: u.Problem, Notice: u.Notice, WantedCopies: settings.Copies, Outcome: u.Outcome, Starting: u.Fresh, CreatedAt: u.CreatedAt,
+	}
+	if settings.Copies > 1 {
+		s.CopyEvery = settings.CopyEvery
+	}
+	if u.Bytes > 0 {
+		s.Bytes = &u.Bytes
+	}
+	for _, k := range u.Copies {
+		if !k.Unwanted && k.NodeID != u.Home {
+			s.Copies = append(s.Copies, api.CopyStatus{Node: survey.NodeName(k.NodeID), At: k.At, Down: !survey.Up(k.NodeID), Problem: k.Problem})
+		}
+	}
+	for _, h := range u.Former {
+		if !h.Moved {
+			s.Former = append(s.Former, api.FormerStatus{Node: survey.NodeName(h.NodeID), Volume: cmp.Or(h.Aside, u.Name), Until: h.Until})
+		}
+	}
+	if b := u.Backup; b != nil {
+		s.Backup = &api.BackupStatus{Target: b.Plan.Target.URL, Every: b.Plan.Every, Keep: b.Plan.Keep, Verify: b.Plan.Verify, At: b.At, VerifiedAt: b.VerifiedAt, Problem: b.Problem}
+	}
+	switch op := u.Operation; {
+	case op != nil:
+		s.State, s.Operation = doing[op.Kind], &api.OperationStatus{ID: op.ID, Kind: op.Kind, Phase: op.Phase, Node: survey.NodeName(op.To)}
+	case u.State != api.VolumeReady:
+	case u.Home == "":
+		s.State = "empty"
+	case !survey.Up(u.Home):
+		s.State, s.Problem = "down", survey.Away(u.Home)+"; "+survey.Remedy(volumes.GroupOf(u))
+	}
+	return s
+}
+
+// doing are the states of volumes with an operation.
+var doing = map[api.OperationKind]string{
+	api.OperationMove: "moving", api.OperationFailover: "failing over", api.OperationBackup: "backing up", api.OperationRestore: "restoring",
+}
+
+// perNode returns the named volumes of services that have no home.
+func perNode(v *store.View, survey *volumes.Survey) []api.VolumeStatus {
+	found := map[string]api.VolumeStatus{}
+	for svc := range v.Services.All() {
+		for _, m := range api.VolumeMounts(svc.ID, &svc.Spec, 1) {
+			if survey.Volume(m.Name) != nil || slices.Contains(svc.Homes, m.Source) {
+				continue
+			}
+			s := api.VolumeStatus{Name: m.Source, Stack: m.Labels[api.StackLabel], Labels: m.Labels, PerNode: true, State: "per node", WantedCopies: 1}
+			if m.Driver {
+				s.State, s.PerNode = string(api.VolumeShared), false
+			}
+			s.Services = append(found[m.Source].Services, svc.Spec.Name)
+			slices.Sort(s.Services)
+			s.Services = slices.Compact(s.Services)
+			found[m.Source] = s
+		}
+	}
+	return slices.Collect(maps.Values(found))
+}
+
+func names(services []*api.Service) []string {
+	out := []string{}
+	for _, s := range services {
+		out = append(out, s.Spec.Name)
+	}
+	return out
+}

@@ -1,0 +1,224 @@
+package volumes
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+)
+
+const (
+	// copyLostAfter is how long the node of a copy may be down until another gets one. A reboot takes less.
+	copyLostAfter = 15 * time.Minute
+	// copyRetry is the longest wait after a transfer that failed.
+	copyRetry = time.Minute
+)
+
+// copies chooses the nodes that have copies of a group, and keeps these up to date.
+func (p *planner) copies(g Group) {
+	s := g.Settings()
+	keep, leaving := p.copyNodes(g, s.Copies-1)
+	complete := len(keep) == s.Copies-1 && !slices.ContainsFunc(keep, func(id string) bool { return g.CopiedAt(id).IsZero() })
+	for _, u := range g {
+		for _, id := range keep {
+			if _, has := u.CopyOn(id); !has {
+				u.Edit().Copies = append(u.Edit().Copies, api.VolumeCopy{NodeID: id})
+			}
+		}
+		// A copy goes only when it is not needed: while the home is down, it may be the last.
+		for i, c := range u.Copies {
+			spare := c.At.IsZero() || c.NodeID == u.Home || complete && p.Up(u.Home)
+			if !c.Unwanted && !slices.Contains(keep, c.NodeID) && spare {
+				u.Edit().Copies[i].Unwanted = true
+			}
+		}
+	}
+	if !p.Up(g[0].Home) {
+		return
+	}
+	for _, id := range slices.Concat(keep, leaving) {
+		if p.Up(id) && !slices.ContainsFunc(g, func(u *Use) bool { return !u.mayCopyTo(id) }) {
+			p.refresh(g, id, s)
+		}
+	}
+}
+
+// copyNodes returns the nodes that are to have copies, and those whose copies are to go.
+func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
+	var has []string
+	for _, u := range g {
+		for _, c := range u.Copies {
+			if !c.Unwanted && c.NodeID != u.Home && p.node(c.NodeID) != nil && !slices.Contains(has, c.NodeID) {
+				has = append(has, c.NodeID)
+			}
+		}
+	}
+	slices.SortStableFunc(has, func(a, b string) int { return g.CopiedAt(b).Compare(g.CopiedAt(a)) })
+	suitable := p.suitable(g)
+	for _, id := range has {
+		since, down := p.downSince(id)
+		if len(keep) < want && suitable(p.node(id)) && (!down || !g.CopiedAt(id).IsZero() && !p.due(since, copyLostAfter)) {
+			keep = append(keep, id)
+		}
+	}
+	if len(keep) < want && !slices.ContainsFunc(g, func(u *Use) bool { return !u.Created || u.justMoved() }) {
+		for _, n := range p.Candidates(g) {
+			if len(keep) < want && !slices.Contains(keep, n.ID) {
+				keep = append(keep, n.ID)
+			}
+		}
+	}
+	return keep, slices.DeleteFunc(has, func(id string) bool { return slices.Contains(keep, id) })
+}
+
+// justMoved reports whether the last home of a volume is about to become a copy.
+func (u *Use) justMoved() bool {
+	return slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.Moved && u.Fresh })
+}
+
+// mayCopyTo reports whether a node's copy may be written: nothing is left to tidy there.
+func (u *Use) mayCopyTo(nodeID string) bool {
+	c, has := u.CopyOn(nodeID)
+	return has && !c.Unwanted && u.Created &&
+		!slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == "" })
+}
+
+// PermitCopy returns an error unless a node may write the copy of a volume on another one: only its home
+// may, and so no former one.
+func PermitCopy(v *store.View, p api.CopyPermission, to string) error {
+	if vol, ok := v.Volumes.One(store.ByName, p.Volume); ok && vol.Home == p.From && vol.Home != to {
+		if c, has := vol.CopyOn(to); has && !c.Unwanted {
+			return nil
+		}
+	}
+	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("node %s is not to copy volume %s to this one", p.From, p.Volume))
+}
+
+// CopiedAt returns when the home had the data of a node's copies; zero unless the node has all, of one moment.
+func (g Group) CopiedAt(nodeID string) time.Time {
+	first, _ := g[0].CopyOn(nodeID)
+	for _, u := range g {
+		if c, _ := u.CopyOn(nodeID); c.Unwanted || !c.At.Equal(first.At) {
+			return time.Time{}
+		}
+	}
+	return first.At
+}
+
+// refresh sends what has changed to the copies on a node, when that is due.
+func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
+	last, _ := g[0].CopyOn(nodeID)
+	wait := s.CopyEvery
+	switch {
+	case last.Problem != "":
+		wait = min(wait, copyRetry)
+	case g.CopiedAt(nodeID).IsZero():
+		wait = 0
+	}
+	if !p.due(last.TriedAt, wait) {
+		return
+	}
+	r, done := p.do(work{
+		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt))...), nodeID: g[0].Home, routine: true, patience: shortPatience,
+		job: api.VolumeJob{Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.node(nodeID).Addr, Limit: s.CopyLimit, Pause: !s.NoPause},
+	})
+	if !done {
+		return
+	}
+	for _, u := range g {
+		c := u.editCopy(nodeID)
+		if c.TriedAt, c.Problem = r.at.UTC(), ""; r.err != nil {
+			c.Problem = r.err.Error()
+		} else {
+			c.At, u.Bytes = r.at.UTC().Add(-r.Age), r.Bytes[u.Name]
+		}
+	}
+}
+
+// editCopy returns the copy on a node for writing, and adds one if there is none.
+func (u *Use) editCopy(nodeID string) *api.VolumeCopy {
+	v := u.Edit()
+	i := slices.IndexFunc(v.Copies, func(c api.VolumeCopy) bool { return c.NodeID == nodeID })
+	if i < 0 {
+		i, v.Copies = len(v.Copies), append(v.Copies, api.VolumeCopy{NodeID: nodeID})
+	}
+	return &v.Copies[i]
+}
+
+// failOver makes a copy the volume if its home has been lost for long enough, and reports whether it does.
+// A new leader counts from its own beginning: after a power cut, the home may be the last host to boot.
+func (p *planner) failOver(g Group) bool {
+	home, s := g[0].Home, g.Settings()
+	since, down := p.downSince(home)
+	if n := p.node(home); !down || s.Manual || len(g.Users()) == 0 || n != nil && n.HostUp { // its containers go on
+		return false
+	}
+	to := p.BestCopy(g)
+	if to == "" || !p.suitable(g)(p.node(to)) || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
+		return false
+	}
+	if p.node(home) != nil && (!p.due(since, s.Failover) || !p.due(p.leading, min(s.Failover, copyRetry))) {
+		return false
+	}
+	p.FailOver(g, to, p.newID(), p.now)
+	return true
+}
+
+// Remedy says what becomes of volumes whose home is down, and what a user can do.
+func (s *Survey) Remedy(g Group) string {
+	u, to, settings := g[0], s.BestCopy(g), g.Settings()
+	since, _ := s.downSince(u.Home)
+	switch home := s.node(u.Home); {
+	case home != nil && home.HostUp:
+		return "its host answers, so start its daemon or engine"
+	case home == nil && to == "":
+		return fmt.Sprintf("if its host has joined again, \"shoal volume update --home NODE %s\" goes on with its data; otherwise restore a backup, or add --force to start anew", u.Name)
+	case to == "" && u.Backup != nil:
+		return fmt.Sprintf("if it is lost, \"shoal volume restore --force %s\" brings the last backup back", u.Name)
+	case to == "":
+		return fmt.Sprintf("there is no copy: if it is lost, \"shoal volume update --force --home NODE %s\" starts anew", u.Name)
+	}
+	text := fmt.Sprintf("\"shoal volume failover %s\" goes on with the copy of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), s.NodeName(to))
+	if !settings.Manual && len(g.Users()) > 0 && s.suitable(g)(s.node(to)) {
+		text += ", as the swarm does by itself at " + since.Add(settings.Failover).UTC().Format("15:04:05 MST")
+	}
+	return text
+}
+
+// BestCopy returns the node whose copies should take the place of a group's home: the newest among those
+// where its services may run, or else among all. It is "" if no node that is up has complete ones.
+func (s *Survey) BestCopy(g Group) (nodeID string) {
+	suitable, fits := s.suitable(g), false
+	for _, c := range g[0].Copies {
+		at := g.CopiedAt(c.NodeID)
+		if at.IsZero() || !s.Up(c.NodeID) {
+			continue
+		}
+		n := s.node(c.NodeID)
+		if ok := suitable(n) && n.Spec.Availability == swarm.NodeAvailabilityActive; nodeID == "" || ok && !fits || ok == fits && at.After(g.CopiedAt(nodeID)) {
+			nodeID, fits = c.NodeID, ok
+		}
+	}
+	return nodeID
+}
+
+// FailOver changes the volumes of a group so that the copies on a node take the place of their home.
+func (s *Survey) FailOver(g Group, nodeID, id string, now time.Time) {
+	from, at := g[0].Home, g.CopiedAt(nodeID)
+	until, what := now, "the failover from "+s.NodeName(from)
+	if since, down := s.downSince(from); down && !since.IsZero() {
+		until, what = since, s.NodeName(from)+" was lost"
+	}
+	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
+	for _, u := range g {
+		u.Edit().Operation = &api.VolumeOperation{ID: id, Kind: api.OperationFailover, From: from, To: nodeID, Notice: notice}
+		u.arrive(now, until)
+	}
+}
+
+const timeFormat = "2006-01-02 15:04:05 MST"

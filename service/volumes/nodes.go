@@ -1,0 +1,96 @@
+package volumes
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/service/scheduler"
+)
+
+func (s *Survey) node(id string) *api.Node {
+	n, _ := s.view.Nodes.Get(id)
+	return n
+}
+
+// NodeName returns what people call a node.
+func (s *Survey) NodeName(id string) string {
+	if n := s.node(id); n != nil {
+		return cmp.Or(n.Spec.Name, n.Description.Hostname, id)
+	}
+	return id
+}
+
+// Up reports whether a node can work with volumes now.
+func (s *Survey) Up(id string) bool {
+	n := s.node(id)
+	return n != nil && n.Status.State == swarm.NodeStateReady && slices.Contains(n.Features, api.FeatureVolumes)
+}
+
+// Away says why a node is not Up, after its name.
+func (s *Survey) Away(id string) string {
+	switch n := s.node(id); {
+	case n == nil:
+		return "node " + id + " has left the swarm"
+	case n.Status.State != swarm.NodeStateReady:
+		return "node " + s.NodeName(id) + " is down"
+	}
+	return "node " + s.NodeName(id) + " runs an older version of shoal"
+}
+
+// downSince returns since when a node is down; ok is false if it is not. One that was removed has always been.
+func (s *Survey) downSince(id string) (since time.Time, ok bool) {
+	n := s.node(id)
+	if n == nil {
+		return time.Time{}, true
+	}
+	return n.DownSince, n.Status.State == swarm.NodeStateDown
+}
+
+// suitable returns a test of whether the services of a group may run on a node, whatever room it has.
+func (s *Survey) suitable(g Group) func(*api.Node) bool {
+	var requests []scheduler.Request
+	for _, svc := range g.Users() {
+		if r, ok := s.view.Revisions.Get(svc.Revision); ok {
+			q, _ := scheduler.NewRequest(r) // what cannot be read excludes no node
+			requests = append(requests, q)
+		}
+	}
+	return func(n *api.Node) bool {
+		return n.Spec.Availability != swarm.NodeAvailabilityDrain &&
+			!slices.ContainsFunc(requests, func(q scheduler.Request) bool { return !scheduler.Eligible(n, &q) })
+	}
+}
+
+// Candidates returns the active nodes other than a group's home, the best for its data first: those where its
+// services may run, then those with a copy of it, then those with the data of the fewest volumes.
+func (s *Survey) Candidates(g Group) []*api.Node {
+	load := map[string]int{}
+	for _, u := range s.Volumes {
+		load[u.Home]++
+		for _, c := range u.Copies {
+			load[c.NodeID]++
+		}
+	}
+	var nodes []*api.Node
+	penalty, suitable := map[string]int{}, s.suitable(g)
+	for n := range s.view.Nodes.All() {
+		if n.ID == g[0].Home || !s.Up(n.ID) || n.Spec.Availability != swarm.NodeAvailabilityActive {
+			continue
+		}
+		nodes = append(nodes, n)
+		if !suitable(n) {
+			penalty[n.ID] += 2
+		}
+		if _, has := g[0].CopyOn(n.ID); !has {
+			penalty[n.ID]++
+		}
+	}
+	slices.SortStableFunc(nodes, func(a, b *api.Node) int {
+		return cmp.Or(cmp.Compare(penalty[a.ID], penalty[b.ID]), cmp.Compare(load[a.ID], load[b.ID]))
+	})
+	return nodes
+}

@@ -1,0 +1,224 @@
+package volumes
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"shoal/internal/api"
+	"shoal/service/scheduler"
+)
+
+// A move, a failover and a restore all bring data to a node, beside its volume, and then change the home
+// in one write. Until then they can end at any moment, and tasks go on where they were.
+
+const (
+	// longPatience outlasts the restart of a daemon or an engine, and shortPatience a change of leaders:
+	// it is for work that holds up a service, or that comes again anyway.
+	longPatience  = 2 * time.Minute
+	shortPatience = 10 * time.Second
+	// prepareTimeout bounds how long the next home may take to get the images, and jobs to end.
+	prepareTimeout = 15 * time.Minute
+)
+
+// relocate takes the next step of an operation that gives volumes another home, or other data.
+func (p *planner) relocate(g Group) {
+	op := g[0].Operation
+	if op.Phase == api.PhaseArriving {
+		p.activate(g, op)
+		return
+	}
+	switch {
+	case !p.Up(op.To):
+		g.Fail(p.Away(op.To), p.now)
+	case op.Kind == api.OperationMove && !p.Up(op.From):
+		g.Fail(p.Away(op.From), p.now)
+	case op.Kind == api.OperationRestore && op.Phase == api.PhaseCopying:
+		p.download(g[0], op)
+	case op.Phase == api.PhaseCopying:
+		if !slices.ContainsFunc(g, func(u *Use) bool { return !u.mayCopyTo(op.To) }) && p.send(g, op, false) {
+			g.enter(api.PhasePreparing, p.now)
+		}
+	case op.Phase == api.PhasePreparing:
+		// What changed while the images were pulled is copied before tasks stop, too.
+		if p.prepared(g, op) && p.send(g, op, false) {
+			g.enter(api.PhaseStopping, p.now)
+		}
+	case p.Up(op.From) && slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return atWork(t, op.From) }):
+	case op.Kind == api.OperationRestore || p.send(g, op, true):
+		for _, u := range g {
+			u.arrive(p.now, p.now)
+		}
+	}
+}
+
+// send brings the copies on the next home up to date, and reports whether that is done.
+func (p *planner) send(g Group, op *api.VolumeOperation, final bool) bool {
+	w := work{
+		key: key(op.ID, string(op.Phase)), nodeID: op.From, patience: longPatience,
+		job: api.VolumeJob{Kind: api.JobSend, Volumes: g.jobVolumes(), To: op.To, ToAddr: p.node(op.To).Addr, Limit: op.Limit},
+	}
+	// A copy that a failover may use has to stay one of a single moment.
+	w.job.Pause = !final && !g.CopiedAt(op.To).IsZero() && !g.Settings().NoPause
+	if final {
+		w.patience, w.job.Final, w.job.Version, w.job.Limit = shortPatience, true, op.ID, 0
+	}
+	r, done := p.do(w)
+	if done && r.err != nil {
+		g.Fail(r.err.Error(), p.now)
+	}
+	if !done || r.err != nil {
+		return false
+	}
+	next := api.Clone(op)
+	next.Sent += r.Sent
+	for _, u := range g {
+		u.Edit().Operation, u.Bytes = next, r.Bytes[u.Name]
+	}
+	return true
+}
+
+// prepared reports whether every task on the old home has a replacement that is ready on the next one. It
+// ends the move if one cannot run there.
+func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
+	type slot struct {
+		serviceID string
+		number    int
+	}
+	old, replaced, waiting := map[slot]*api.Task{}, map[slot]bool{}, ""
+	for _, t := range g.tasks() {
+		name, k := p.taskName(t), slot{t.ServiceID, t.Slot}
+		switch {
+		case t.NodeID == op.To && api.Terminal(t.Status.State) && t.Status.Err != "" && !t.CreatedAt.Before(op.Since),
+			t.NodeID == "" && !ended(t) && strings.HasPrefix(t.Status.Err, scheduler.NoSuitableNode) && !t.UpdatedAt.Before(op.Since):
+			g.Fail(fmt.Sprintf("%s cannot run on %s: %s", name, p.NodeName(op.To), t.Status.Err), p.now)
+			return false
+		case ended(t) || !scheduler.Wanted(t):
+		case t.NodeID == op.From:
+			old[k] = t
+		case t.NodeID == "" && t.Failures > 0: // in its backoff
+		case t.Status.State == ready:
+			replaced[k] = true
+		default:
+			waiting = name + " is not ready on " + p.NodeName(op.To) + " yet"
+		}
+	}
+	for k, t := range old {
+		if !replaced[k] && waiting == "" {
+			waiting = p.taskName(t) + " still runs on " + p.NodeName(op.From)
+		}
+	}
+	if waiting != "" && p.due(op.Since, prepareTimeout) {
+		g.Fail(fmt.Sprintf("after %s, %s", units.HumanDuration(prepareTimeout), waiting), p.now)
+	}
+	return waiting == ""
+}
+
+func (s *Survey) taskName(t *api.Task) string {
+	svc, _ := s.view.Services.Get(t.ServiceID) // a survey has no tasks of others
+	return "task " + api.SlotName(svc.Spec.Name, t)
+}
+
+// enter begins the next phase of a group's operation.
+func (g Group) enter(phase api.OperationPhase, now time.Time) {
+	for _, u := range g {
+		op := api.Clone(u.Operation)
+		op.Phase, op.Since = phase, now
+		u.Edit().Operation, u.Problem = op, ""
+	}
+}
+
+// arrive changes the home of a volume to that of its operation. until is how long the old one had the data.
+func (u *Use) arrive(now, until time.Time) {
+	Group{u}.enter(api.PhaseArriving, now)
+	v, op := u.Edit(), u.Operation
+	if v.Home != "" && v.Home != op.To {
+		v.Former = append(v.Former, api.FormerHome{NodeID: v.Home, Until: until, Moved: op.Kind == api.OperationMove})
+	}
+	// If the next home was one before, and still has that data, it sets it aside as the new data arrives.
+	v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == op.To && h.Aside == "" })
+	v.Home, v.State = op.To, api.VolumeReady
+}
+
+// activate has the new home make the data its volume. No task has run there yet, so a move can still go back.
+func (p *planner) activate(g Group, op *api.VolumeOperation) {
+	problem := p.Away(op.To)
+	if p.Up(op.To) {
+		job := api.VolumeJob{Kind: api.JobActivate, Volumes: g.jobVolumes(), Until: op.Since, Restored: op.Kind == api.OperationRestore}
+		if op.Kind != api.OperationFailover { // its copy may be newer than the leader knows
+			job.Version = op.ID
+		}
+		r, done := p.do(work{key: key(op.ID, "activate"), nodeID: op.To, job: job, patience: shortPatience, again: askAgain})
+		if !done {
+			return
+		}
+		if r.err == nil {
+			p.arrived(g, op, r.Aside)
+			return
+		}
+		problem = r.err.Error()
+	}
+	for _, u := range g {
+		u.explain(problem)
+	}
+	if op.Kind == api.OperationMove {
+		g.Fail(problem, p.now)
+	}
+}
+
+func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
+	for _, u := range g {
+		v := u.Edit()
+		v.Created, v.Fresh, v.Notice = true, len(u.Users) > 0, op.Notice
+		*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true} // what is left of it
+		text := fmt.Sprintf("moved from %s to %s, %s sent", p.NodeName(op.From), p.NodeName(op.To), size(op.Sent))
+		if op.Kind != api.OperationMove {
+			text = fmt.Sprintf("is on %s: %s", p.NodeName(op.To), op.Notice)
+		}
+		if slices.Contains(aside, u.Name) {
+			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)}
+			v.Former, text = append(v.Former, h), text+"; what was there before is in volume "+h.Aside
+		}
+		u.end(text, false, p.now)
+	}
+}
+
+// Fail ends the operation of a group. A volume that was to arrive goes back to its old home, if that is
+// another one: the caller must know that this still has the data.
+func (g Group) Fail(why string, now time.Time) {
+	for _, u := range g {
+		v, op := u.Edit(), u.Operation
+		if op.Phase == api.PhaseArriving {
+			v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == op.From && h.Aside == "" })
+			v.Home, v.Former = op.From, append(v.Former, api.FormerHome{NodeID: op.To, Until: op.Since})
+			*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}
+		}
+		if op.Scheduled {
+			b := api.Clone(v.Backup)
+			b.FailedAt, b.Problem = now, why
+			v.Backup = b
+		}
+		u.end(why, true, now)
+	}
+}
+
+func (u *Use) end(text string, failed bool, now time.Time) {
+	v, op := u.Edit(), u.Operation
+	v.Operation, v.Problem, v.Outcome = nil, "", &api.VolumeOutcome{ID: op.ID, Kind: op.Kind, At: now, Failed: failed, Text: text}
+}
+
+// Begin gives the volumes of a group an operation.
+func (g Group) Begin(op api.VolumeOperation, now time.Time) {
+	op.Phase, op.Since = api.PhaseCopying, now.UTC()
+	for _, u := range g {
+		u.Edit().Operation, u.Problem = &op, ""
+		if op.To != "" {
+			u.editCopy(op.To) // so that what arrives there is deleted if the operation fails
+		}
+	}
+}
+
+func size(bytes uint64) string { return units.HumanSizeWithPrecision(float64(bytes), 3) }

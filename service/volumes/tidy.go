@@ -1,0 +1,124 @@
+package volumes
+
+import (
+	"slices"
+	"time"
+
+	"shoal/internal/api"
+)
+
+// tidyAgain is the wait after a node could not tidy up, as while a container still uses the data.
+const tidyAgain = 5 * time.Second
+
+// tidy deals with what nodes have of a volume and no longer need. Nothing happens while it arrives at
+// a new home, or that is down: then the old one may have the only data.
+func (p *planner) tidy(u *Use, g Group) {
+	if op := u.Operation; u.stored == nil || op != nil && op.Phase == api.PhaseArriving {
+		return
+	}
+	for i := len(u.Copies) - 1; i >= 0; i-- {
+		c := u.Copies[i]
+		unwanted := c.Unwanted || u.Home == "" && u.Operation == nil
+		if p.node(c.NodeID) == nil || unwanted && p.chore(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy}, stamp(c.TriedAt)) != nil {
+			u.Edit().Copies = slices.Delete(u.Edit().Copies, i, i+1)
+			if op := u.Operation; op != nil && op.To == c.NodeID && p.node(c.NodeID) != nil {
+				u.editCopy(c.NodeID) // the operation has waited for this
+			}
+		}
+	}
+	for i := len(u.Former) - 1; i >= 0; i-- {
+		if h, keep := p.tidyFormer(u, g, u.Former[i]); !keep {
+			u.Edit().Former = slices.Delete(u.Edit().Former, i, i+1)
+		} else if h != u.Former[i] {
+			u.Edit().Former[i] = h
+		}
+	}
+}
+
+// tidyFormer returns what becomes of a former home, and whether it is still worth listing.
+func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.FormerHome, keep bool) {
+	next = h
+	op := u.Operation
+	comesBack := op != nil && op.Kind == api.OperationMove && op.To == h.NodeID
+	switch {
+	case p.node(h.NodeID) == nil:
+		return h, false
+	case !p.Up(h.NodeID) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, h.NodeID) }):
+	case h.Aside != "":
+		facts, _ := p.ask(h.NodeID, h.Aside, lookAgain)
+		f, answered := facts[h.NodeID]
+		return h, !answered || f.Exists
+	case u.Home != "" && !p.Up(u.Home):
+	case !h.Moved:
+		r := p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobSetAside, Until: h.Until}, stamp(h.Until))
+		if r != nil {
+			next.Aside = api.AsideName(u.Name, h.Until)
+		}
+		return next, r == nil || len(r.Aside) > 0
+	case comesBack || u.State == api.VolumeReady && g.Settings().Copies > 1:
+		if c, has := u.CopyOn(h.NodeID); has && c.Unwanted {
+			break // what is left of that goes first
+		}
+		if r := p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobKeepAsCopy, Version: stamp(h.Until)}, stamp(h.Until)); r != nil {
+			c := u.editCopy(h.NodeID)
+			*c = api.VolumeCopy{NodeID: h.NodeID}
+			if _, whole := r.Bytes[u.Name]; whole {
+				c.At, c.TriedAt = h.Until, h.Until
+			}
+			return h, false
+		}
+	case !u.Fresh || len(u.Users) == 0:
+		return h, p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobDelete}, stamp(h.Until)) == nil
+	}
+	return h, true
+}
+
+// chore has a node do a job until it succeeds, and returns its result then; nil before.
+func (p *planner) chore(u *Use, nodeID string, job api.VolumeJob, occasion string) *result {
+	if !p.Up(nodeID) {
+		return nil
+	}
+	job.Volumes = Group{u}.jobVolumes()
+	if r, done := p.do(work{key: key(u.ID, string(job.Kind), nodeID, occasion), nodeID: nodeID, job: job, again: tidyAgain}); done && r.err == nil {
+		return &r
+	}
+	return nil
+}
+
+// remove deletes the data of a volume, and then the volume. What was set aside stays.
+func (p *planner) remove(u *Use) {
+	for i, c := range u.Copies {
+		if !c.Unwanted {
+			u.Edit().Copies[i].Unwanted = true
+		}
+	}
+	var left []string
+	if u.Home != "" && p.node(u.Home) != nil {
+		r, done := result{}, false
+		if p.Up(u.Home) {
+			job := api.VolumeJob{Kind: api.JobDelete, Volumes: Group{u}.jobVolumes()}
+			r, done = p.do(work{key: key(u.ID, "remove"), nodeID: u.Home, job: job, again: tidyAgain})
+		}
+		if r.err != nil {
+			u.explain(r.err.Error())
+			return
+		}
+		if !done {
+			left = append(left, u.Home)
+		}
+	}
+	for _, c := range u.Copies {
+		left = append(left, c.NodeID)
+	}
+	for _, h := range u.Former {
+		if h.Aside == "" {
+			left = append(left, h.NodeID)
+		}
+	}
+	p.deleted[u] = len(left) == 0
+	problem := ""
+	if i := slices.IndexFunc(left, func(id string) bool { return !p.Up(id) }); i >= 0 {
+		problem = p.Away(left[i]) + `, and has data of it: "shoal volume rm --force" leaves that there`
+	}
+	u.explain(problem)
+}
