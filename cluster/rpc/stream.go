@@ -22,7 +22,12 @@ func (c *Client) Open(ctx context.Context, nodeID, addr, path string, in any) (i
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+addr+path, bytes.NewReader(raw))
+	return c.Exchange(ctx, nodeID, addr, path, bytes.NewReader(raw))
+}
+
+// Exchange is like Open for a request of any length, which goes on while the response is read.
+func (c *Client) Exchange(ctx context.Context, nodeID, addr, path string, in io.Reader) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+addr+path, in)
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,7 @@ import (
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 	"shoal/task/images"
+	"shoal/task/volume"
 )
 
 func (m *manager) run(ctx context.Context) error {
@@ -45,7 +46,7 @@ func (m *manager) lead(ctx context.Context) error {
 	operation := func(run func(context.Context, *control.Control) error) func(context.Context) error {
 		return func(ctx context.Context) error { return run(ctx, m.control) }
 	}
-	return m.Lead(ctx, m.sessions.Run, m.service.Run, m.scaler.Run, m.nodes.FollowUsage, m.hosts.Run, m.certs.Run, m.control.RecordRefused, m.keeper.Run, m.sender.Run,
+	return m.Lead(ctx, m.sessions.Run, m.service.Run, m.scaler.Run, m.volumes.Run, m.nodes.FollowUsage, m.hosts.Run, m.certs.Run, m.control.RecordRefused, m.keeper.Run, m.sender.Run,
 		operation(clusterapi.RotateRoot), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6),
 		func(ctx context.Context) error { return gossip.RotateKeys(ctx, m.store) },
 		m.addresses)
@@ -107,7 +108,7 @@ func (m *manager) clusterOnDisk() (*api.Cluster, error) {
 type answerer func(r *http.Request) (any, error)
 
 // endpoints returns all HTTP endpoints of a manager's port.
-func (m *manager) endpoints(probe, epoch answerer, own *images.Source, api, console http.Handler) []rpc.Endpoint {
+func (m *manager) endpoints(probe, epoch answerer, own *images.Source, data *volume.Agent, api, console http.Handler) []rpc.Endpoint {
 	api = http.StripPrefix(rpc.PathAPI, httpapi.Forwarded(api))
 	post, get := http.MethodPost, http.MethodGet
 	return []rpc.Endpoint{
@@ -128,23 +129,26 @@ func (m *manager) endpoints(probe, epoch answerer, own *images.Source, api, cons
 		rpc.On(post, pathImageSources, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerImageSources)),
 		rpc.On(post, pathImageTurn, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerImageTurn)),
 		rpc.On(post, pathImagePermit, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerImagePermit)),
+		rpc.On(post, pathCopyPermit, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerCopyPermit)),
 		rpc.On(get, membership.PathProgress, rpc.OnlyManagers, rpc.AnyNode, rpc.Answer(m.AnswerProgress)),
 		rpc.On(get, membership.PathLock, rpc.OnlyManagers, rpc.AnyNode, rpc.Answer(m.AnswerLock)),
 		rpc.On(post, collect.PathProbe, rpc.Nodes, rpc.AnyNode, rpc.Answer(probe)),
 		rpc.On(post, membership.PathEpoch, rpc.Certified, rpc.AnyNode, rpc.Answer(epoch)),
 		rpc.On(post, images.PathDescribe, rpc.Nodes, rpc.AnyNode, rpc.Answer(own.Describe)),
 		rpc.On(post, images.PathSend, rpc.Nodes, rpc.AnyNode, http.HandlerFunc(own.Send)),
+		rpc.On(post, volume.PathCopy, rpc.Nodes, rpc.AnyNode, http.HandlerFunc(data.Receive)),
 		rpc.On("", rpc.PathAPI+"/{rest...}", rpc.OnlyManagers, rpc.AnyNode, api),
 		rpc.On("", pathConsole+"/{rest...}", rpc.Nodes, rpc.AnyNode, http.StripPrefix(pathConsole, console)),
 	}
 }
 
 // workerEndpoints returns all HTTP endpoints of a worker's port.
-func workerEndpoints(probe, epoch answerer, own *images.Source) []rpc.Endpoint {
+func workerEndpoints(probe, epoch answerer, own *images.Source, data *volume.Agent) []rpc.Endpoint {
 	return []rpc.Endpoint{
 		rpc.On(http.MethodPost, collect.PathProbe, rpc.Nodes, rpc.AnyNode, rpc.Answer(probe)),
 		rpc.On(http.MethodPost, membership.PathEpoch, rpc.Certified, rpc.AnyNode, rpc.Answer(epoch)),
 		rpc.On(http.MethodPost, images.PathDescribe, rpc.Nodes, rpc.AnyNode, rpc.Answer(own.Describe)),
 		rpc.On(http.MethodPost, images.PathSend, rpc.Nodes, rpc.AnyNode, http.HandlerFunc(own.Send)),
+		rpc.On(http.MethodPost, volume.PathCopy, rpc.Nodes, rpc.AnyNode, http.HandlerFunc(data.Receive)),
 	}
 }

@@ -37,6 +37,7 @@ import (
 	"shoal/network/plugin"
 	"shoal/network/wireguard"
 	"shoal/service"
+	"shoal/service/volumes"
 	"shoal/task"
 	"shoal/task/docker"
 	"shoal/task/imagegc"
@@ -44,6 +45,7 @@ import (
 	"shoal/task/lease"
 	"shoal/task/remote"
 	"shoal/task/usage"
+	"shoal/task/volume"
 )
 
 // This file constructs all parts of a node in a cluster. Each part gets what it needs
@@ -104,9 +106,10 @@ func (h *host) newMember(plan membership.Plan) *member {
 
 	l := h.newLocal(id, state.Load, c.client.AskLeader, newImageFetcher(h.engine, c, log), outbox)
 	muter := gossip.NewMuter(c.hosts, l.mute)
+	data := newVolumeAgent(h.engine, c, state.Load, log)
 	engine := &remote.Node{
 		Engine: h.engine, PortOwner: portOwnerOutsideMesh(h.mesh.ServesIPv6, h.mesh.user, h.mesh.http), Listeners: listenersOutside(h.mesh.ServesIPv6, h.mesh.user), Usage: l.usage, FileSystem: h.disk.measure,
-		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Log: log,
+		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Volumes: data, Log: log,
 	}
 	in := &intake{plan: plan, state: state, peers: c, renewer: renewer, local: l, muter: muter, heard: heard, took: h.metrics.Apply, log: log}
 	client := session.NewClient(session.ClientConfig{
@@ -123,9 +126,9 @@ func (h *host) newMember(plan membership.Plan) *member {
 	prober := collect.NewProber(facts)
 	own := newImageSource(h.engine, h.cfg.DataDir, c, log)
 	in.images = own
-	rules, endpoints := rpc.WorkerRules(state.Load), workerEndpoints(prober.Answer, followedEpoch.AnswerEpoch(c.managers), own)
+	rules, endpoints := rpc.WorkerRules(state.Load), workerEndpoints(prober.Answer, followedEpoch.AnswerEpoch(c.managers), own, data)
 	if m != nil {
-		rules, endpoints = m.rules, m.endpoints(prober.Answer, followedEpoch.AnswerEpoch(c.managers), own, h.api, h.browsers.own)
+		rules, endpoints = m.rules, m.endpoints(prober.Answer, followedEpoch.AnswerEpoch(c.managers), own, data, h.api, h.browsers.own)
 	}
 
 	parts := membership.Parts{Plan: plan, Heard: heard, Client: c.client}
@@ -195,7 +198,8 @@ type manager struct {
 	scaler   *service.Autoscaler   // sets numbers of replicas while leading
 	control  *control.Control
 	nodes    *remote.Nodes
-	hosts    *routeapi.Hosts // names that need certificates, while leading
+	volumes  *volumes.Controller // moves, copies and backs up volumes while leading
+	hosts    *routeapi.Hosts     // names that need certificates, while leading
 	certs    *acme.Manager
 	keeper   *audit.Keeper // of the audit log, while leading
 	sender   *audit.Sender // sends it on, while leading
@@ -222,13 +226,15 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 	members := &membership.Managers{Self: plan.Record.Get().NodeID, Store: p.store, Raft: p.node.Raft, Hosts: p.hosts, Known: p.managers}
 	registries := facts.New()
 	m.nodes = &remote.Nodes{Sessions: m.sessions, Store: p.store, Log: log, Manifests: registries}
+	m.volumes = volumes.New(p.store, m.nodes, log)
 	m.hosts = routeapi.NewHosts(p.store)
 	m.certs = acme.New(acme.Config{
 		Store: p.store, Wanted: m.hosts.Wanted, Changed: m.hosts.Changed, Settings: m.hosts.Settings, Log: log.Named("certificates"),
 	})
 	m.keeper, m.sender = audit.NewKeeper(p.store, log), audit.NewSender(p.store, log)
 	m.control = control.New(control.Config{
-		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries, Log: log,
+		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries,
+		Volumes: m.nodes, Transferred: m.volumes.Progress, Log: log,
 	})
 	m.Manager = membership.NewManager(membership.ManagerConfig{
 		Managers: members, Record: plan.Record, FollowedEpoch: followedEpoch, KeyStore: plan.KeyStore, Control: m.control, Client: p.client, Connected: m.sessions.Connected, Log: log,
@@ -280,6 +286,7 @@ func (h *host) newLocal(id membership.Identity, state func() *api.NodeState, ask
 	if fetcher != nil {
 		executor = images.Executor{Executor: h.engine, Fetcher: fetcher}
 	}
+	executor = volume.Executor{Executor: executor, Engine: h.engine}
 	l.worker = task.New(task.Config{
 		Executor: startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started}, Report: reportTo(l.usage.Report, outbox.Report), StateDir: workerDir(h.cfg.DataDir), Log: h.log, Booted: booted(time.Now()),
 		Leases: lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),

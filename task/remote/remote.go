@@ -1,7 +1,7 @@
 // Package remote contains the requests of the leader to a node's engine, and both ends
 // of them: reading a task's output, running a command in a task, finding the owner of a
-// port and the image that a name refers to, reading the HTTP requests that the node answered, and
-// asking what the node and its tasks use.
+// port and the image that a name refers to, reading the HTTP requests that the node answered,
+// asking what the node and its tasks use, and jobs with volumes.
 package remote
 
 import (
@@ -47,6 +47,7 @@ type Node struct {
 	// FileSystem measures the one with the engine's data.
 	FileSystem func(context.Context) (api.FileSystem, error)
 	AccessLog  AccessLog
+	Volumes    Volumes
 	// Canary counts the HTTP requests that this node led to a new version.
 	Canary func(context.Context, api.CanaryQuestion) (api.CanaryFigures, error)
 	Log    *zap.Logger
@@ -57,6 +58,7 @@ func (n *Node) Methods() map[string]session.Method {
 	return map[string]session.Method{
 		methodLogs: n.logs, methodPorts: n.portOwners, methodImage: n.image, methodUsage: n.usage, methodFollow: n.followUsage,
 		methodAccess: n.access, methodCanary: n.canary, methodDisk: n.disk, methodHistory: n.usageHistory,
+		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob,
 	}
 }
 

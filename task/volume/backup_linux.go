@@ -1,0 +1,200 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"go.uber.org/zap"
+
+	"shoal/internal/api"
+	"shoal/internal/atomicfile"
+	"shoal/task/volume/backup"
+	"shoal/task/volume/target"
+)
+
+const (
+	// versionFile is written beside what was restored, when that is whole.
+	versionFile = "version"
+	// afterTimeout bounds the command after a backup, which also runs if that was canceled.
+	afterTimeout = 5 * time.Minute
+)
+
+// open opens the backups of a volume at the target of a job. The caller must close the target.
+func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*backup.Repository, *target.Target, error) {
+	t := job.Backup.Target
+	store, err := target.Open(ctx, target.Config{
+		URL: t.URL, SSHKey: []byte(t.SSHKey), SSHHostKey: t.SSHHostKey, CA: []byte(t.Certificates),
+		S3Endpoint: t.S3Endpoint, S3Region: t.S3Region, S3AccessKey: t.S3AccessKey, S3SecretKey: t.S3SecretKey, S3SessionToken: t.S3Token,
+	})
+	if errors.Is(err, target.ErrHostKey) {
+		err = fmt.Errorf("%w; if that is right, name the new one with --ssh-host-key", err)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := a.opening.take(ctx); err != nil {
+		return nil, nil, errors.Join(err, store.Close())
+	}
+	defer a.opening.release()
+	repository, err := backup.Open(ctx, store, backup.Options{
+		Volume: name, Passphrase: job.Backup.Passphrase, ClusterID: job.ClusterID, Write: job.Kind == api.JobBackup, TakeOver: job.TakeOver,
+	})
+	if errors.Is(err, backup.ErrOtherCluster) {
+		err = fmt.Errorf("%w; if that swarm is gone, add --take-over", err)
+	}
+	if err != nil {
+		_ = store.Close()
+		return nil, nil, fmt.Errorf("%s: %w", t.URL, err)
+	}
+	return repository, store, nil
+}
+
+func snapshotOf(s backup.Snapshot) api.VolumeSnapshot {
+	return api.VolumeSnapshot{ID: s.ID, At: s.Time, Bytes: uint64(s.Bytes), Files: uint64(s.Files), Added: uint64(s.Added)}
+}
+
+func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
+	repository, store, err := a.open(ctx, job, job.Volumes[0].Name)
+	if err != nil {
+		return r, err
+	}
+	defer store.Close()
+	all, err := repository.Snapshots(ctx)
+	for _, s := range all {
+		r.Snapshots = append(r.Snapshots, snapshotOf(s))
+	}
+	return r, err
+}
+
+// backUp saves a volume. Old backups are removed only once the new one is complete, and verified if it is to be.
+func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
+	name := job.Volumes[0].Name
+	v, err := a.source(ctx, name)
+	if err != nil {
+		return r, err
+	}
+	repository, store, err := a.open(ctx, job, name)
+	if err != nil {
+		return r, err
+	}
+	defer store.Close()
+	var read moment
+	options := backup.BackupOptions{
+		Busy: !job.Pause, SpoolDir: filepath.Dir(v.Dir), Limit: int64(job.Limit), Node: a.hostname(),
+		Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
+	}
+	if job.Pause {
+		options.Pause = a.pauser(job.Volumes, &read)
+	}
+	var saved backup.Snapshot
+	var stats backup.Stats
+	if err := a.withCommands(ctx, name, func() (err error) {
+		read.set()
+		saved, stats, err = repository.Backup(ctx, v.Dir, options)
+		return err
+	}); err != nil {
+		return r, err
+	}
+	for _, warning := range stats.Warnings {
+		a.Log.Warn("the target of a backup is damaged", zap.String("volume", name), zap.String("what", warning))
+	}
+	if job.Backup.Verify {
+		if _, _, err := repository.Verify(ctx, saved.ID, backup.ReadOptions{Limit: options.Limit}); err != nil {
+			return r, fmt.Errorf("verify backup %s: %w", saved.ID, err)
+		}
+	}
+	if keep := job.Backup.Keep; keep > 0 {
+		if _, err := repository.Prune(target.WithLimit(ctx, options.Limit), keep); err != nil {
+			a.Log.Warn("cannot remove old backups; the next backup tries again", zap.String("volume", name), zap.Error(err))
+		}
+	}
+	return api.JobResult{Snapshots: []api.VolumeSnapshot{snapshotOf(saved)}, Age: read.age(), Paused: stats.Pause, SSHHostKey: store.HostKey()}, nil
+}
+
+// withCommands runs save between the commands that the labels of a volume name. Each service has those of
+// its own mount, and they run in one of its tasks: nobody gets to run commands in the tasks of others.
+func (a *Agent) withCommands(ctx context.Context, name string, save func() error) (err error) {
+	users, err := a.Engine.VolumeUsers(ctx, name)
+	if err != nil {
+		return err
+	}
+	state, commands := a.State(), map[string]command{}
+	for _, u := range users {
+		if as := state.Tasks[u.TaskID]; as != nil && as.Task.DesiredState == swarm.TaskStateRunning {
+			for _, m := range api.VolumeMounts(as.Task.ServiceID, &as.Revision.Spec, as.Task.Slot) {
+				if s, _ := api.ReadVolumeSettings(m.Labels); m.Name == name && s.Before+s.After != "" {
+					commands[as.Revision.Spec.Name] = command{u.TaskID, s}
+				}
+			}
+		}
+	}
+	for _, service := range slices.Sorted(maps.Keys(commands)) {
+		c := commands[service]
+		run := func(ctx context.Context, label, line string) error {
+			if line == "" {
+				return nil
+			}
+			if err := a.Engine.Shell(ctx, c.taskID, line); err != nil {
+				return fmt.Errorf("%s of service %s: %w", label, service, err)
+			}
+			return nil
+		}
+		defer func() { // also after the first one has failed: it may have locked something
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), afterTimeout)
+			defer cancel()
+			err = cmp.Or(err, run(ctx, api.AfterBackupLabel, c.After))
+		}()
+		if err := run(ctx, api.BeforeBackupLabel, c.Before); err != nil {
+			return err
+		}
+	}
+	return save()
+}
+
+type command struct {
+	taskID string
+	api.VolumeSettings
+}
+
+// restore writes a backup beside a volume, for activate.
+func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
+	name := job.Volumes[0].Name
+	repository, store, err := a.open(ctx, job, job.Source)
+	if err != nil {
+		return r, err
+	}
+	defer store.Close()
+	if err := a.Engine.RemoveVolume(ctx, restorePrefix+name); err != nil {
+		return r, err
+	}
+	to, err := a.createFor(ctx, restorePrefix, name)
+	if err != nil {
+		return r, err
+	}
+	defer func() {
+		if err != nil {
+			_ = a.Engine.RemoveVolume(context.WithoutCancel(ctx), to.name) // else the leader has that done
+		}
+	}()
+	data := filepath.Join(to.Dir, dataDir)
+	if err := os.Mkdir(data, 0o700); err != nil {
+		return r, err
+	}
+	from, _, err := repository.Restore(ctx, cmp.Or(job.Snapshot, backup.Latest), data, backup.ReadOptions{
+		Limit: int64(job.Limit), Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
+	})
+	if err != nil {
+		return r, err
+	}
+	r.Snapshots = []api.VolumeSnapshot{snapshotOf(from)}
+	return r, atomicfile.Write(filepath.Join(to.Dir, versionFile), []byte(job.Version), 0o600)
+}

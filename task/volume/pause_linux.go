@@ -1,0 +1,121 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/internal/api"
+	"shoal/task"
+	"shoal/task/volume/tree"
+)
+
+// maxPause is after how long containers go on whatever has been read: a service is worth more than its copy.
+const maxPause = 30 * time.Second
+
+// pauser returns what pauses the containers that write some volumes. Each volume's capture calls it once; it
+// pauses when the last one does, and resumes when the last is done, so that all are of the same moment.
+func (a *Agent) pauser(volumes []api.JobVolume, paused *moment) tree.PauseFunc {
+	var (
+		ready  meetings
+		mu     sync.Mutex
+		resume func() error
+		left   = len(volumes)
+	)
+	return func(ctx context.Context) (func() error, error) {
+		if err := ready.wait(ctx, "", len(volumes)); err != nil {
+			return nil, err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if resume == nil {
+			var err error
+			if resume, err = a.pause(ctx, volumes); err != nil {
+				return nil, err
+			}
+			paused.set()
+		}
+		return func() error {
+			mu.Lock()
+			defer mu.Unlock()
+			if left--; left > 0 {
+				return nil // if the pause does not hold, the last one fails for all
+			}
+			return resume()
+		}, nil
+	}
+}
+
+// moment is when the data of a copy or backup was read.
+type moment struct {
+	mu sync.Mutex
+	at time.Time
+}
+
+func (m *moment) set() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.at = time.Now()
+}
+
+func (m *moment) age() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.at)
+}
+
+// pause freezes the containers that write some volumes, until resume is called, ctx ends, or maxPause is over.
+func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume) (resume func() error, err error) {
+	if err := a.pausing.take(ctx); err != nil {
+		return nil, err
+	}
+	before, err := a.writers(ctx, volumes)
+	var thaw func()
+	if err == nil {
+		thaw, err = freeze(ctx, before)
+	}
+	if err != nil {
+		a.pausing.release()
+		return nil, err
+	}
+	limit, cancel := context.WithTimeout(ctx, maxPause)
+	thawed := make(chan struct{})
+	context.AfterFunc(limit, func() {
+		thaw()
+		a.pausing.release()
+		close(thawed)
+	})
+	return func() error {
+		late := limit.Err()
+		cancel()
+		<-thawed
+		if errors.Is(late, context.DeadlineExceeded) && ctx.Err() == nil {
+			return fmt.Errorf("the last changes could not be read within a pause of %s: put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (%s=false)", maxPause, api.PauseLabel)
+		}
+		after, err := a.writers(ctx, volumes)
+		if i := slices.IndexFunc(after, func(u task.VolumeUser) bool { return !slices.Contains(before, u) }); i >= 0 {
+			return errdefs.ErrUnavailable.WithMessage("container " + after[i].Name + " started while the others were paused")
+		}
+		return errors.Join(late, err)
+	}, nil
+}
+
+func (a *Agent) writers(ctx context.Context, volumes []api.JobVolume) (all []task.VolumeUser, err error) {
+	for _, v := range volumes {
+		users, err := a.Engine.VolumeUsers(ctx, v.Name)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range users {
+			if u.Writes && !slices.Contains(all, u) {
+				all = append(all, u)
+			}
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,105 @@
+package volume
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httputil"
+	"syscall"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/internal/api"
+	"shoal/task/volume/mirror"
+)
+
+// Receive answers PathCopy.
+func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
+	control := http.NewResponseController(w)
+	_ = control.EnableFullDuplex() // HTTP/2 is anyway
+	_ = control.Flush()
+	index := httputil.NewChunkedWriter(w)
+	ended := false
+	endIndex := func() {
+		if !ended {
+			_, ended = index.Close(), true
+			_ = control.Flush()
+		}
+	}
+	var got receipt
+	if err := a.receive(r, index, endIndex, control); err != nil {
+		// The node's own troubles last. All else is the sender's, the leader's or the connection's.
+		var errno syscall.Errno
+		var path *fs.PathError
+		got = receipt{Error: fmt.Sprintf("the copy on %s: %v", a.hostname(), err), Repeat: !errors.As(err, &errno) && !errors.As(err, &path)}
+	}
+	endIndex()
+	_ = json.NewEncoder(w).Encode(got) // the sender notices if that is lost
+}
+
+func (a *Agent) hostname() string {
+	if s := a.State(); s != nil && s.Node != nil {
+		return s.Node.Description.Hostname
+	}
+	return "the other node"
+}
+
+func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), control *http.ResponseController) error {
+	from, err := a.Caller(r)
+	if err != nil {
+		return err
+	}
+	body := bufio.NewReader(r.Body)
+	line, err := body.ReadSlice('\n')
+	var o offer
+	if err == nil {
+		err = json.Unmarshal(line, &o)
+	}
+	if err != nil {
+		return fmt.Errorf("unreadable offer: %w", err)
+	}
+	permission := api.CopyPermission{Volume: o.Volume, From: from}
+	if err := a.Permit(r.Context(), permission); err != nil {
+		return errdefs.ErrUnavailable.WithMessage(err.Error())
+	}
+	ctx, unlock, err := a.locks.take(r.Context(), o.Volume, true)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	defer context.AfterFunc(ctx, func() { // ends what blocks
+		_, _ = control.SetReadDeadline(time.Now()), control.SetWriteDeadline(time.Now())
+	})()
+	to, err := a.createFor(ctx, copyPrefix, o.Volume)
+	if err != nil {
+		return err
+	}
+	replica, err := mirror.Open(to.Dir)
+	if err != nil && mirror.Release(to.Dir) == nil { // its last commit cannot be finished: it begins anew with what it has
+		replica, err = mirror.Open(to.Dir)
+	}
+	if err != nil {
+		return err
+	}
+	if err := replica.WriteIndex(ctx, index); err != nil {
+		return err
+	}
+	endIndex()
+	if _, err := replica.Receive(ctx, body, mirror.ReceiveOptions{}); err != nil {
+		return err
+	}
+	// The sender may have stopped being the home meanwhile.
+	if err := a.Permit(ctx, permission); err != nil {
+		return errdefs.ErrUnavailable.WithMessage(err.Error())
+	}
+	if err := a.commits.wait(ctx, from+o.Transfer, o.Of); err != nil {
+		return err
+	}
+	return replica.Commit(o.Version)
+}

@@ -1,0 +1,169 @@
+package volume
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http/httputil"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
+
+	"shoal/internal/api"
+	"shoal/task/volume/mirror"
+)
+
+// PathCopy is where a node gets the copy of a volume from its home, in one request whose body and answer
+// flow at the same time:
+//
+//	home -> copy   a line with the offer
+//	copy -> home   the copy's index, in HTTP's chunks, which have an end
+//	home -> copy   what differs
+//	copy -> home   a line with the receipt, once the copy is on disk
+const PathCopy = "/shoal/volume/copy"
+
+// offer begins the transfer of one volume.
+type offer struct {
+	Volume  string
+	Version string
+	// Transfer is the same for all volumes of a job, and Of their number. None is committed before all can be.
+	Transfer string
+	Of       int
+}
+
+// receipt ends it.
+type receipt struct {
+	Error  string `json:",omitempty"`
+	Repeat bool   `json:",omitempty"` // the error may pass
+}
+
+// send brings the copies on another node up to date.
+func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
+	var read moment
+	read.set()
+	progress.Store(0)
+	t := transfer{job: job, progress: progress, offer: offer{Transfer: api.NewID(), Of: len(job.Volumes)}}
+	t.offer.Version = cmp.Or(job.Version, t.offer.Transfer)
+	t.options.Busy = !job.Pause && !job.Final
+	if job.Pause {
+		t.options.Pause = a.pauser(job.Volumes, &read)
+	}
+	if job.Limit > 0 {
+		t.limit = rate.NewLimiter(rate.Limit(job.Limit), limitBurst)
+	}
+	var mu sync.Mutex
+	r.Bytes = map[string]uint64{}
+	all, each := errgroup.WithContext(ctx)
+	for _, v := range job.Volumes {
+		all.Go(func() error {
+			stats, err := a.sendOne(each, t, v.Name)
+			mu.Lock()
+			defer mu.Unlock()
+			r.Bytes[v.Name], r.Sent, r.Paused = uint64(stats.Bytes), r.Sent+uint64(stats.Sent), max(r.Paused, stats.Pause)
+			return err
+		})
+	}
+	err = all.Wait()
+	r.Age = read.age()
+	return r, err
+}
+
+// transfer is what the volumes of a job share.
+type transfer struct {
+	job      api.VolumeJob
+	offer    offer
+	options  mirror.SendOptions
+	limit    *rate.Limiter // nil for none
+	progress *atomic.Uint64
+}
+
+func (a *Agent) sendOne(ctx context.Context, t transfer, name string) (stats mirror.Stats, err error) {
+	v, err := a.source(ctx, name)
+	if err == nil && t.job.Final {
+		err = a.unused(ctx, name)
+	}
+	if err != nil {
+		return stats, err
+	}
+	t.offer.Volume, t.options.SpoolDir = name, filepath.Dir(v.Dir)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	body, w := io.Pipe()
+	defer body.Close()
+	defer context.AfterFunc(ctx, func() { _ = body.CloseWithError(ctx.Err()) })()
+	offered := make(chan struct{})
+	go func() {
+		defer close(offered)
+		_ = json.NewEncoder(w).Encode(t.offer) // if that fails, so does the request
+	}()
+	answer, err := a.Exchange(ctx, t.job.To, t.job.ToAddr, PathCopy, body)
+	if err != nil {
+		_ = body.Close()
+		<-offered
+		return stats, t.lost(err)
+	}
+	defer answer.Close()
+	<-offered
+	from := bufio.NewReader(answer)
+	index, out := httputil.NewChunkedReader(from), &counted{ctx: ctx, w: w, transfer: t}
+	stats, sendErr := mirror.Send(ctx, out, index, v.Dir, t.options)
+	_ = w.Close()
+	// If both have failed, the receiver's reason is the first, unless it only passes on the sender's.
+	var got receipt
+	if _, err = io.Copy(io.Discard, index); err == nil {
+		err = json.NewDecoder(from).Decode(&got)
+	}
+	switch {
+	case err != nil:
+		return stats, t.lost(err)
+	case sendErr != nil && !out.failed && (got.Error == "" || got.Repeat):
+		return stats, fmt.Errorf("read volume %s: %w", name, sendErr)
+	case got.Repeat:
+		return stats, errdefs.ErrUnavailable.WithMessage(got.Error)
+	case got.Error != "":
+		return stats, errors.New(got.Error)
+	case t.job.Final: // no container has started meanwhile
+		return stats, a.unused(ctx, name)
+	}
+	return stats, nil
+}
+
+func (t transfer) lost(err error) error {
+	return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("the connection to %s failed: %v", t.job.ToAddr, err))
+}
+
+// limitBurst is how many bytes are sent at once under a limit.
+const limitBurst = 64 << 10
+
+// counted is the stream of a transfer, with its limit.
+type counted struct {
+	transfer
+	ctx    context.Context
+	w      io.Writer
+	failed bool
+}
+
+func (c *counted) Write(p []byte) (written int, err error) {
+	for len(p) > 0 && err == nil {
+		n := len(p)
+		if c.limit != nil {
+			n = min(n, limitBurst)
+			err = c.limit.WaitN(c.ctx, n)
+		}
+		if err == nil {
+			n, err = c.w.Write(p[:n])
+			c.progress.Add(uint64(n))
+			written, p = written+n, p[n:]
+		}
+	}
+	c.failed = c.failed || err != nil
+	return written, err
+}

@@ -1,0 +1,18 @@
+package task
+
+// Volume is a named volume of an engine.
+type Volume struct {
+	// Dir has its data, if Driver is "".
+	Dir string
+	// Driver is set if that keeps the data elsewhere; see api.DriverKeepsData.
+	Driver string
+	Labels map[string]string
+}
+
+// VolumeUser is a running container that mounts a volume.
+type VolumeUser struct {
+	ID, Name string
+	TaskID   string // "" if it is no task
+	PID      int
+	Writes   bool
+}
