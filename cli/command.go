@@ -20,6 +20,7 @@ import (
 	"shoal/cli/swarm"
 	"shoal/cli/swarmimport"
 	"shoal/cli/ui"
+	"shoal/cli/volume"
 	"shoal/internal/nearest"
 )
 
@@ -46,6 +47,7 @@ func (s *invocation) commands() *cli.Command {
 			s.commandGroup("stack", "Manage Swarm stacks", stack.Commands()),
 			s.commandGroup("quota", "Manage what stacks may use", stack.QuotaCommands()),
 			s.commandGroup("network", "Manage networks", network.Commands()),
+			s.commandGroup("volume", "Manage the data of services", volume.Commands()),
 			s.newCommand("shoal", swarmimport.Command(s.app.Checks)),
 			s.newCommand("shoal", node.InfoCommand()),
 			s.newCommand("shoal", versionCommand()),

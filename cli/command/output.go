@@ -33,9 +33,14 @@ func (c *CLI) Remove(ctx context.Context, path string, names []string) error {
 
 // Lookup returns a function that finds objects of type T below a path of the API.
 func Lookup[T any](ctx context.Context, c *CLI, path string) func(name string) (format.Object, error) {
+	return LookupWith[T](ctx, c, path, "")
+}
+
+// LookupWith is like Lookup, with a query after the name.
+func LookupWith[T any](ctx context.Context, c *CLI, path, query string) func(name string) (format.Object, error) {
 	return func(name string) (format.Object, error) {
 		var raw json.RawMessage
-		if err := c.Ask(ctx, http.MethodGet, path+url.PathEscape(name), nil, &raw); err != nil {
+		if err := c.Ask(ctx, http.MethodGet, path+url.PathEscape(name)+query, nil, &raw); err != nil {
 			return format.Object{}, err
 		}
 		var object T

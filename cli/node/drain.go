@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,8 +11,25 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/progress"
+	"shoal/cli/volume"
 	"shoal/internal/visible"
 )
+
+// beforeDrain moves the volumes of a node that is to be drained, if the user wants that. Afterwards their
+// services would be stopped for as long as that takes.
+func beforeDrain(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if in.Text("availability") != string(swarm.NodeAvailabilityDrain) {
+		if in.Bool("move-volumes") {
+			return errors.New("--move-volumes is for a node that is drained: add --availability drain")
+		}
+		return nil
+	}
+	node, _, err := cli.Client.NodeInspectWithRaw(ctx, in.Args[0])
+	if err != nil {
+		return err
+	}
+	return volume.BeforeDrain(ctx, cli, node.ID, node.Description.Hostname, in.Bool("move-volumes"), in.Bool("wait") && !in.Changed("move-volumes"))
+}
 
 // awaitDrain shows the progress of draining until no task runs on the node or the user interrupts.
 func awaitDrain(ctx context.Context, cli *command.CLI, node swarm.Node) error {

@@ -26,6 +26,7 @@ func Commands() []command.Spec {
 		flags.Text("availability", "", `Availability of the node ("active", "pause", "drain")`),
 		flags.Many("label-add", "", "list", `Add or update a node label ("key=value")`, spec.ParseLabel),
 		flags.List("label-rm", "", "Remove a node label if exists"),
+		flags.Bool("move-volumes", "", "With --availability drain, first move the node's volumes to other nodes"),
 		flags.Text("role", "", `Role of the node ("worker", "manager")`),
 		flags.Bool("wait", "", "With --availability drain, wait until no task is left on the node"),
 	}
@@ -206,6 +207,9 @@ func runSetRole(role swarm.NodeRole) func(context.Context, *command.CLI, command
 
 func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if _, err := cli.API(); err != nil {
+		return err
+	}
+	if err := beforeDrain(ctx, cli, in); err != nil {
 		return err
 	}
 	node, err := change(ctx, cli, in.Args[0], func(n *swarm.NodeSpec) (bool, error) {

@@ -16,6 +16,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/format"
+	"shoal/internal/api"
 )
 
 // TaskFlags are the flags of commands that list tasks.
@@ -179,7 +180,28 @@ func PrintTasks(ctx context.Context, cli *command.CLI, in command.Input, tasks [
 	}
 	// The table shows earlier tasks of a slot below the current one.
 	view.tree = how == "" || strings.HasPrefix(strings.TrimSpace(how), "table")
-	return view.table(ctx, tasks).Write(cli.Out, how)
+	if err := view.table(ctx, tasks).Write(cli.Out, how); err != nil || how != "" {
+		return err
+	}
+	for _, t := range tasks {
+		if note := volumeNote(t); note != "" {
+			fmt.Fprintf(cli.Err, "%s: %s\n", view.names.Task(ctx, t), note)
+		}
+	}
+	return nil
+}
+
+// volumeNote returns how old the data is that a task has started with, if it is not the latest, or what
+// volume it waits for. Docker's table has no room for either.
+func volumeNote(t swarm.Task) string {
+	if t.DesiredState != swarm.TaskStateRunning && t.DesiredState != swarm.TaskStateReady {
+		return ""
+	}
+	if t.NodeID == "" && strings.HasPrefix(strings.TrimPrefix(t.Status.Err, "no suitable node ("), "volume ") {
+		return t.Status.Err
+	}
+	notes := strings.Split(api.Warning(t.Status), "; ")
+	return strings.Join(slices.DeleteFunc(notes, func(n string) bool { return !strings.HasPrefix(n, api.DataNotice) }), "; ")
 }
 
 // taskView holds the display options for tasks.

@@ -28,13 +28,10 @@ import (
 	"shoal/internal/visible"
 )
 
-// passphraseVariable has the passphrase of backups, for scripts.
-const passphraseVariable = "SHOAL_BACKUP_PASSPHRASE"
-
 // BackupCommands are those of "shoal backup".
 func BackupCommands() []command.Spec {
 	sealed := func(more ...*flags.Flag) flags.Set {
-		return append(more, flags.Text("passphrase-file", "", "File with the passphrase; otherwise "+passphraseVariable+" has it, or the terminal asks for it"))
+		return append(more, command.PassphraseFlag())
 	}
 	return []command.Spec{
 		{
@@ -62,7 +59,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	passphrase, err := passphrase(cli, in, true)
+	passphrase, err := cli.Passphrase(in, true, false)
 	if err != nil {
 		return err
 	}

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"filippo.io/age"
-	"golang.org/x/term"
 
 	"shoal/cli/command"
 	"shoal/internal/backup"
@@ -63,7 +61,7 @@ func withBackup(cli *command.CLI, in command.Input, use func(plain *openedBackup
 		defer f.Close()
 		r = f
 	}
-	passphrase, err := passphrase(cli, in, false)
+	passphrase, err := cli.Passphrase(in, false, path == "-")
 	if err != nil {
 		return err
 	}
@@ -88,52 +86,4 @@ func unsealBackup(r io.Reader, passphrase string) (*openedBackup, error) {
 		return nil, errors.New("this is no backup of a shoal cluster, or its beginning is damaged")
 	}
 	return &openedBackup{Reader: plain}, nil
-}
-
-// passphrase returns the passphrase of a backup. For a new backup the terminal asks for it twice.
-func passphrase(cli *command.CLI, in command.Input, isNew bool) (string, error) {
-	if path := in.Text("passphrase-file"); path != "" {
-		return passphraseFrom(path)
-	}
-	if text := command.Env(passphraseVariable, ""); text != "" {
-		return text, nil
-	}
-	if f, ok := cli.In.(*os.File); !ok || in.Args[0] == "-" && !isNew || !term.IsTerminal(int(f.Fd())) {
-		return "", errors.New("no passphrase: use --passphrase-file, or " + passphraseVariable)
-	}
-	text, err := readHidden(cli, "Passphrase: ")
-	if err != nil || !isNew {
-		return text, err
-	}
-	again, err := readHidden(cli, "Repeat it: ")
-	if err == nil && again != text {
-		err = errors.New("the two passphrases differ")
-	}
-	return text, err
-}
-
-func passphraseFrom(path string) (string, error) {
-	raw, err := command.ReadText(path)
-	if err != nil {
-		return "", fmt.Errorf("--passphrase-file: %w", err)
-	}
-	text := strings.TrimRight(string(raw), "\r\n")
-	if text == "" {
-		return "", fmt.Errorf("--passphrase-file %s is empty", path)
-	}
-	return text, nil
-}
-
-// readHidden reads one line from the terminal without echo. The prompt is not on stdout, where the backup may go.
-func readHidden(cli *command.CLI, prompt string) (string, error) {
-	fmt.Fprint(cli.Err, prompt)
-	text, err := term.ReadPassword(int(cli.In.(*os.File).Fd()))
-	fmt.Fprintln(cli.Err)
-	if err == nil && len(text) == 0 {
-		err = errors.New("it is empty")
-	}
-	if err != nil {
-		return "", fmt.Errorf("read the passphrase: %w", err)
-	}
-	return string(text), nil
 }

@@ -55,6 +55,7 @@ func updateFlags() flags.Set {
 		flags.Uint("snapshot-interval", "Number of log entries between Raft snapshots").WithDefault("10000"),
 		flags.Bool("traefik-labels", "", "Give services HTTP routes by their labels for Traefik (true|false)"),
 		flags.Int("task-history-limit", "Task history retention limit").WithDefault("5"),
+		flags.Bool("volume-homes", "", "Keep new services with one replica on the node that has their volumes (true|false)"),
 		flags.Text("ui", "", `Host at which all nodes serve the console, such as ops.example.com; "" for none`),
 	)
 }
@@ -85,8 +86,10 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 	if in.Changed("image-gc") {
 		setLabel(&cluster.Spec, "shoal.image-gc", in.Text("image-gc"))
 	}
-	if in.Changed("traefik-labels") {
-		setLabel(&cluster.Spec, "shoal.traefik-labels", strconv.FormatBool(in.Bool("traefik-labels")))
+	for _, flag := range []string{"traefik-labels", "volume-homes"} {
+		if in.Changed(flag) {
+			setLabel(&cluster.Spec, "shoal."+flag, strconv.FormatBool(in.Bool(flag)))
+		}
 	}
 	for _, flag := range []string{"acme-email", "acme-root", "acme-url", "audit-keep", "audit-size", "audit-to"} {
 		if in.Changed(flag) {

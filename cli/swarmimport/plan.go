@@ -12,6 +12,8 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
 )
 
 // planner collects a plan.
@@ -81,6 +83,7 @@ func (p *planner) add(kind, name string, err error, notes ...string) *Change {
 func (p *planner) cluster() {
 	has := p.state.Cluster
 	want := &p.Objects.Cluster
+	want.Spec.Labels = map[string]string{api.VolumeHomesLabel: "false"} // its services rely on Swarm's way
 	try := func(change func(*swarm.InitRequest)) error {
 		next := *want
 		change(&next)

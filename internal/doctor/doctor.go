@@ -40,6 +40,7 @@ const (
 	CheckNames       = "names"
 	CheckAudit       = "audit"
 	CheckBackup      = "backup"
+	CheckVolumes     = "volumes"
 )
 
 // Finding is the result of one check.
@@ -93,6 +94,7 @@ func Diagnose(f Facts) []Finding {
 		out.names(m.Names)
 		out.audit(m.Audit, f.Now)
 		out.backup(m.Backup, f.Now)
+		out.volumes(m.Volumes, f.Now)
 	}
 	return out
 }

@@ -51,6 +51,15 @@ func submit[T, A any](operation func(context.Context, *control.Control, T) (A, e
 	}
 }
 
+// submitFor is like submit, for operations on the object that the path names.
+func submitFor[T, A any](operation func(context.Context, *control.Control, string, T) (A, error)) handler {
+	return func(w http.ResponseWriter, r *request) error {
+		return submit(func(ctx context.Context, c *control.Control, sent T) (A, error) {
+			return operation(ctx, c, r.named(), sent)
+		})(w, r)
+	}
+}
+
 // act is for operations on the object that the path names, if they return nothing.
 func act(operation func(context.Context, *control.Control, string) error) handler {
 	return func(w http.ResponseWriter, r *request) error {

@@ -26,7 +26,7 @@ import (
 )
 
 // world is a cluster with the same objects in two stacks, shop and blog: a service, a secret, a
-// config and a network, named after their stack. Each has an API of its own.
+// config, a network and a volume, named after their stack. Each has an API of its own.
 type world struct {
 	t       testing.TB
 	node    *fakeNode
@@ -67,6 +67,14 @@ func newWorld(t testing.TB) *world {
 		if status, body := w.call("", "POST", "/shoal/quotas", fmt.Sprintf(`{"Stack":%q,"Tasks":100}`, stack)); status >= 300 {
 			t.Fatalf("quota of %s: %d %s", stack, status, body)
 		}
+	}
+	if err := w.node.store.Update(t.Context(), func(tx *store.Tx) error {
+		volume := func(stack string) *api.Volume {
+			return &api.Volume{Meta: api.Meta{ID: stack}, Name: stack, Labels: map[string]string{api.StackLabel: stack}}
+		}
+		return errors.Join(tx.Put(volume("shop")), tx.Put(volume("blog")))
+	}); err != nil {
+		t.Fatal(err)
 	}
 	if status, body := w.call("", "POST", "/shoal/registries", `{"Host":"docker.io","Username":"u","Password":"p"}`); status >= 300 {
 		t.Fatalf("registry: %d %s", status, body)

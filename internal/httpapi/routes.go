@@ -19,6 +19,7 @@ import (
 	"shoal/service/admission"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
+	"shoal/service/volumeapi"
 )
 
 // who says what callers must be allowed to do to use an endpoint. The zero value lets nobody in.
@@ -168,6 +169,16 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("GET", "/shoal/overview", may(access.Read, access.Services), managers, s.overview),
 		on("GET", "/shoal/usage/history", may(access.Read, access.Services), managers, s.usageHistory),
 		on("GET", "/shoal/disk", may(access.Read, access.Services), managers, s.disk),
+		on("GET", "/shoal/volumes", may(access.Read, access.Services), managers, s.volumeList),
+		on("GET", "/shoal/volumes/{name}", may(access.Read, access.Services), managers, s.volumeInspect),
+		on("POST", "/shoal/volumes/move", may(access.Update, access.Nodes), managers, submit(volumeapi.Move)),
+		on("POST", "/shoal/volumes/failover", mayEverything(), managers, submit(volumeapi.FailOver)),
+		on("POST", "/shoal/volumes/{name}/update", mayEverything(), managers, s.volumeUpdate),
+		on("POST", "/shoal/volumes/{name}/cancel", may(access.Update, access.Nodes), managers, act(volumeapi.Cancel)),
+		on("POST", "/shoal/volumes/{name}/backup", mayEverything(), managers, submitFor(volumeapi.BackUp)),
+		on("POST", "/shoal/volumes/{name}/backups", mayEverything(), managers, submitFor(volumeapi.Backups)),
+		on("POST", "/shoal/volumes/{name}/restore", mayEverything(), managers, submitFor(volumeapi.Restore)),
+		on("DELETE", "/shoal/volumes/{name}", mayEverything(), managers, s.volumeRemove),
 		on("GET", "/shoal/addresses", may(access.Read, access.Nodes), managers, show(clusterapi.Addresses)),
 		on("GET", "/shoal/doctor", mayAll(access.Read, access.Nodes), anyNode, s.diagnose),
 		on("GET", "/shoal/explain/{ref}", may(access.Read, access.Services), managers, s.explain),

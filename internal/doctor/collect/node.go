@@ -24,6 +24,7 @@ import (
 	"shoal/network/netkit"
 	"shoal/network/wireguard"
 	"shoal/service"
+	"shoal/service/volumeapi"
 	"shoal/task"
 )
 
@@ -100,6 +101,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		if cl := n.Store.View().Cluster(); cl != nil {
 			f.Backup = doctor.Backup{Last: cl.BackupAt, Every: clusterapi.BackupEvery(cl)}
 		}
+		f.Volumes = volumeapi.In(n.Store.View())
 		st := n.Cluster.Raft.Stats()
 		f.Raft = &doctor.Raft{State: st.State, Leader: st.LeaderID, Applied: st.AppliedIndex, Last: st.LastIndex}
 		for _, s := range st.Servers {

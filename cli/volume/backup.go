@@ -1,0 +1,139 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/format"
+	"shoal/internal/api"
+)
+
+// targetFlags say how to get into a target.
+func targetFlags(more ...*flags.Flag) flags.Set {
+	return append(more,
+		command.PassphraseFlag(),
+		flags.Var("ssh-key", "", "file", "Private key for an SSH target, without a passphrase", readKey),
+		flags.Text("ssh-host-key", "", `Public key of an SSH target, such as "ssh-ed25519 AAAA..."; otherwise the first one that it shows`),
+		flags.Text("s3-endpoint", "", "URL of an S3 server (default $AWS_ENDPOINT_URL, or that of AWS)"),
+		flags.Text("s3-region", "", "Region of an S3 bucket (default $AWS_REGION, or us-east-1)"),
+		flags.Var("s3-ca", "", "pem-file", "Root certificate of an S3 server with a private authority", command.ReadPEM),
+	)
+}
+
+func readKey(path string) (string, error) {
+	raw, err := command.ReadText(path)
+	if err == nil && !strings.Contains(string(raw), "PRIVATE KEY") {
+		err = errors.New("it has no private key; a public one ends in .pub, and the private one has the same name without")
+	}
+	return strings.TrimSpace(strings.ReplaceAll(string(raw), "\r\n", "\n")) + "\n", err
+}
+
+func backupFlags() flags.Set {
+	return targetFlags(
+		flags.Span("every", "Do it again this often, such as 1d; 0 only ends the schedule"),
+		flags.Uint("keep", "Remove all but this many backups from the target"),
+		flags.Bool("verify", "", "Rehearse a restore: read the whole backup back, and check it"),
+		flags.Bool("take-over", "", "Go on with the backups that another swarm has made there"),
+		limitFlag(), detachFlag(),
+	)
+}
+
+func listFlags() flags.Set {
+	return targetFlags(flags.Text("node", "", "Node that reads the target (default the volume's home)"), flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display IDs"))
+}
+
+func restoreFlags() flags.Set {
+	return targetFlags(
+		flags.Text("backup", "", "ID of the backup (default the last one)"),
+		flags.Text("to", "", "Name of the volume that gets the data (default the same)"),
+		flags.Text("node", "", "Node that becomes its home (default the present one)"),
+		flags.Bool("force", "f", "Replace the data that the volume has; it is kept under another name"),
+		limitFlag(), detachFlag(),
+	)
+}
+
+// request returns what the flags say of a target. Without one, the cluster uses the volume's last.
+func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupRequest, err error) {
+	if len(in.Args) < 2 {
+		if i := slices.IndexFunc(targetFlags(), func(f *flags.Flag) bool { return in.Changed(f.Long) }); i >= 0 {
+			err = fmt.Errorf("--%s needs the TARGET, after the name of the volume", targetFlags()[i].Long)
+		}
+		return r, err
+	}
+	r.Target = api.BackupTarget{URL: strings.TrimSpace(in.Args[1]), SSHKey: in.Text("ssh-key"), SSHHostKey: in.Text("ssh-host-key")}
+	if r.Target.URL == "" {
+		return r, errors.New("the TARGET is empty: name a directory, ssh://USER@HOST/PATH or s3://BUCKET/PREFIX")
+	}
+	if t := &r.Target; strings.HasPrefix(strings.ToLower(t.URL), "s3:") {
+		t.S3Endpoint = cmp.Or(in.Text("s3-endpoint"), command.Env("AWS_ENDPOINT_URL_S3", command.Env("AWS_ENDPOINT_URL", "")))
+		t.S3Region = cmp.Or(in.Text("s3-region"), command.Env("AWS_REGION", command.Env("AWS_DEFAULT_REGION", "")))
+		t.S3AccessKey, t.S3SecretKey, t.S3Token = command.Env("AWS_ACCESS_KEY_ID", ""), command.Env("AWS_SECRET_ACCESS_KEY", ""), command.Env("AWS_SESSION_TOKEN", "")
+		t.Certificates = in.Text("s3-ca")
+		if t.S3AccessKey == "" || t.S3SecretKey == "" {
+			return r, errors.New("an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of this command")
+		}
+	}
+	r.Passphrase, err = cli.Passphrase(in, isNew, false)
+	return r, err
+}
+
+func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
+	name, every := in.Args[0], flags.Get[time.Duration](in.Set, "every")
+	if in.Changed("every") && every == 0 {
+		return cli.Each(in.Args[:1], func(string) error {
+			return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/update", api.VolumeChange{NoSchedule: true}, nil)
+		})
+	}
+	keep := flags.Get[uint64](in.Set, "keep")
+	if in.Changed("keep") && (keep == 0 || keep > math.MaxInt32) {
+		return fmt.Errorf("--keep %d: must be the number of backups that stay, 1 or more", keep)
+	}
+	r, err := request(cli, in, true)
+	if err != nil {
+		return err
+	}
+	r.Every, r.Keep, r.Verify, r.TakeOver, r.Limit = every, int(keep), in.Bool("verify"), in.Bool("take-over"), flags.Get[uint64](in.Set, "limit")
+	return start(ctx, cli, pathOf(name)+"/backup", r, in.Bool("detach"))
+}
+
+func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
+	r, err := request(cli, in, false)
+	if err != nil {
+		return err
+	}
+	r.Source, r.Snapshot, r.Node, r.Force, r.Limit = in.Args[0], in.Text("backup"), in.Text("node"), in.Bool("force"), flags.Get[uint64](in.Set, "limit")
+	return start(ctx, cli, pathOf(cmp.Or(in.Text("to"), r.Source))+"/restore", r, in.Bool("detach"))
+}
+
+func runBackups(ctx context.Context, cli *command.CLI, in command.Input) error {
+	r, err := request(cli, in, false)
+	if err != nil {
+		return err
+	}
+	r.Node = in.Text("node")
+	var all []api.VolumeSnapshot
+	if err := cli.Ask(ctx, http.MethodPost, pathOf(in.Args[0])+"/backups", r, &all); err != nil {
+		return err
+	}
+	t := format.Table{
+		Headers: map[string]string{"ID": "ID", "Time": "TIME", "Size": "SIZE", "Files": "FILES", "Added": "ADDED"},
+		Default: "{{.ID}}\t{{.Time}}\t{{.Size}}\t{{.Files}}\t{{.Added}}",
+	}
+	for _, s := range all {
+		row := format.Row{"ID": s.ID, "Time": s.At.UTC().Format(time.DateTime + " MST"), "Size": size(s.Bytes), "Files": s.Files, "Added": size(s.Added)}
+		if s.At.IsZero() {
+			row["Time"] = "damaged"
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t.Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+}

@@ -1,0 +1,174 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"shoal/cli/command"
+	"shoal/cli/format"
+	"shoal/internal/api"
+)
+
+func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
+	which := in.Filters()
+	if err := which.Validate(map[string]bool{"name": true, "node": true, "service": true, "stack": true}); err != nil {
+		return fmt.Errorf("%w: there are name, node, service and stack", err)
+	}
+	var all []api.VolumeStatus
+	if err := cli.Ask(ctx, http.MethodGet, fmt.Sprintf("%s?size=%t", base, !in.Bool("quiet")), nil, &all); err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(s api.VolumeStatus) bool {
+		return !which.FuzzyMatch("name", s.Name) || !which.ExactMatch("node", s.Node) || !which.ExactMatch("stack", s.Stack) ||
+			which.Contains("service") && !slices.ContainsFunc(s.Services, func(name string) bool { return which.ExactMatch("service", name) })
+	})
+	slices.SortStableFunc(all, func(a, b api.VolumeStatus) int { return format.Naturally(a.Name, b.Name) })
+	how := command.ListFormat(in, "{{.Name}}")
+	if err := table(all).Write(cli.Out, how); err != nil || how != "" {
+		return err
+	}
+	for _, s := range all {
+		for _, problem := range problems(s) {
+			fmt.Fprintf(cli.Err, "%s: %s\n", s.Name, problem)
+		}
+	}
+	return nil
+}
+
+func table(all []api.VolumeStatus) format.Table {
+	t := format.Table{
+		Headers: map[string]string{"Name": "NAME", "Node": "NODE", "State": "STATE", "Size": "SIZE", "Services": "SERVICES", "Copies": "COPIES", "Backup": "LAST BACKUP", "Stack": "STACK"},
+		Default: "{{.Name}}\t{{.Node}}\t{{.State}}\t{{.Size}}\t{{.Services}}\t{{.Copies}}\t{{.Backup}}",
+	}
+	for _, s := range all {
+		row := format.Row{"Name": s.Name, "Node": s.Node, "State": s.State, "Size": "", "Services": strings.Join(s.Services, ","), "Copies": copies(s), "Backup": "", "Stack": s.Stack}
+		if s.Bytes != nil {
+			row["Size"] = size(*s.Bytes)
+		}
+		if s.Backup != nil {
+			row["Backup"] = ago(s.Backup.At)
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// copies says how many nodes have the data, of how many that should, and how old each copy is.
+func copies(s api.VolumeStatus) string {
+	if s.Node == "" {
+		return ""
+	}
+	var complete []string
+	for _, c := range s.Copies {
+		if !c.At.IsZero() && !c.Down {
+			complete = append(complete, c.Node+" "+ago(c.At))
+		}
+	}
+	text := fmt.Sprintf("%d/%d", 1+len(complete), s.WantedCopies)
+	if s.State == "down" || s.State == "missing" {
+		text = fmt.Sprintf("%d/%d", len(complete), s.WantedCopies)
+	}
+	if len(complete) > 0 {
+		text += " (" + strings.Join(complete, ", ") + ")"
+	}
+	return text
+}
+
+func problems(s api.VolumeStatus) (out []string) {
+	if s.Problem != "" {
+		out = append(out, s.Problem)
+	}
+	for _, c := range s.Copies {
+		if c.Problem != "" {
+			out = append(out, "the last copy to "+c.Node+" failed: "+c.Problem)
+		}
+	}
+	if s.Backup != nil && s.Backup.Problem != "" {
+		out = append(out, "the last backup failed: "+s.Backup.Problem)
+	}
+	return out
+}
+
+func ago(t time.Time) string { return strings.ToLower(units.HumanDuration(time.Since(t))) + " ago" }
+
+func runInspect(ctx context.Context, cli *command.CLI, in command.Input) error {
+	measured := command.LookupWith[api.VolumeStatus](ctx, cli, base+"/", "?size=true")
+	return cli.Inspect(in, measured, func(object any) error { return page(object.(api.VolumeStatus)).Flush(cli.Out) })
+}
+
+func page(s api.VolumeStatus) *format.Page {
+	var p format.Page
+	line := func(name, value string) {
+		if value != "" {
+			p.Line("%-12s%s", name+":", value)
+		}
+	}
+	line("Name", s.Name)
+	line("State", s.State)
+	line("Node", s.Node)
+	if s.Bytes != nil {
+		line("Size", size(*s.Bytes))
+	}
+	line("Services", cmp.Or(strings.Join(s.Services, ", "), "none"))
+	line("Data", s.Notice)
+	if s.CopyEvery > 0 {
+		line("Copies", copies(s)+", every "+span(s.CopyEvery))
+	}
+	if b := s.Backup; b != nil {
+		line("Backup", ago(b.At)+"; "+schedule(b))
+		if !b.VerifiedAt.IsZero() {
+			line("Verified", ago(b.VerifiedAt))
+		}
+	}
+	if op := s.Operation; op != nil {
+		line("Under way", strings.TrimSuffix(fmt.Sprintf("%s, %s, %s so far; to %s", op.Kind, op.Phase, size(op.Bytes), op.Node), "; to "))
+	}
+	if o := s.Outcome; o != nil && o.Failed {
+		line("Last", fmt.Sprintf("%s %s failed: %s", o.Kind, ago(o.At), o.Text))
+	} else if o != nil {
+		line("Last", fmt.Sprintf("%s %s: %s", o.Kind, ago(o.At), o.Text))
+	}
+	for _, f := range s.Former {
+		line("Not in use", fmt.Sprintf("volume %s on %s, with the data of until %s", f.Volume, f.Node, f.Until.UTC().Format(time.DateTime+" MST")))
+	}
+	for _, problem := range problems(s) {
+		line("Problem", problem)
+	}
+	if len(s.Labels) > 0 {
+		p.Labels(" ", s.Labels)
+	}
+	return &p
+}
+
+// schedule says where backups go, and when.
+func schedule(b *api.BackupStatus) string {
+	if b.Every == 0 {
+		return "to " + b.Target + ", without a schedule"
+	}
+	text := "every " + span(b.Every) + " to " + b.Target
+	if b.Keep > 0 {
+		return fmt.Sprintf("%s, which keeps the last %d", text, b.Keep)
+	}
+	return text + ", which keeps all: --keep limits them"
+}
+
+// span writes a duration as flags take it.
+func span(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d%time.Minute == 0:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return d.String()
+}

@@ -1,0 +1,123 @@
+// Package volume has the commands for volumes that have a home.
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/format"
+	"shoal/internal/api"
+)
+
+const base = "/shoal/volumes"
+
+func pathOf(name string) string { return base + "/" + url.PathEscape(name) }
+
+// Commands are those of "shoal volume".
+func Commands() []command.Spec {
+	upToTwo := command.Arity{Min: 1, Max: 2}
+	return []command.Spec{
+		{
+			Name: "ls", Aliases: []string{"list"}, Usage: "List the volumes of services", Arity: command.None, Run: runList,
+			Flags: flags.Set{flags.Filters(`Provide filter values ("name", "node", "service" or "stack")`), flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")},
+		},
+		{Name: "inspect", Args: "VOLUME [VOLUME...]", Usage: "Display detailed information on one or more volumes", Flags: command.InspectFlags(), Arity: command.AtLeastOne, Run: runInspect},
+		{
+			Name: "move", Args: "VOLUME [[VOLUME...] NODE]", Usage: "Move volumes to another node, with the services that mount them", Arity: command.AtLeastOne, Run: runMove,
+			Flags: flags.Set{flags.Bool("all", "a", "Also move the other volumes and services that are tied to it"), limitFlag(), detachFlag()},
+		},
+		{
+			Name: "failover", Args: "VOLUME [NODE]", Usage: "Go on with a copy, as the volume's home is lost", Arity: upToTwo, Run: runFailover,
+			Flags: flags.Set{flags.Bool("force", "f", "Go back to the data of the copy although the home is not lost"), detachFlag()},
+		},
+		{
+			Name: "update", Args: "VOLUME", Usage: "Change the settings of a volume, or say which node has its data", Arity: command.One, Flagged: true, Run: runUpdate,
+			Flags: flags.Set{
+				flags.Text("home", "", "Node whose volume of this name has the data; nothing is copied"),
+				flags.Bool("force", "f", "With --home, also if that node has no data"),
+				flags.Many("label-add", "", "list", `Add or update a label, such as "shoal.copies=2"`, parseLabel),
+				flags.List("label-rm", "", "Remove a label"),
+			},
+		},
+		{Name: "backup", Args: "VOLUME [TARGET]", Usage: "Save a volume to a directory, an SSH host or S3, now and by a schedule", Flags: backupFlags(), Arity: upToTwo, Run: runBackup},
+		{Name: "backups", Args: "VOLUME [TARGET]", Usage: "List the backups of a volume", Flags: listFlags(), Arity: upToTwo, Run: runBackups},
+		{Name: "restore", Args: "VOLUME [TARGET]", Usage: "Make a backup the data of a volume", Flags: restoreFlags(), Arity: upToTwo, Run: runRestore},
+		{Name: "cancel", Args: "VOLUME [VOLUME...]", Usage: "End the move, backup or restore of one or more volumes", Arity: command.AtLeastOne, Run: runCancel},
+		{
+			Name: "rm", Aliases: []string{"remove"}, Args: "VOLUME [VOLUME...]", Usage: "Delete one or more volumes that no service mounts, with their copies", Arity: command.AtLeastOne, Run: runRemove,
+			Flags: flags.Set{flags.Bool("force", "f", "Leave behind what nodes have that cannot delete it now")},
+		},
+	}
+}
+
+func limitFlag() *flags.Flag {
+	return flags.Var("limit", "", "string", "How fast data is sent at most, such as 50MB/s", api.ParseBandwidth)
+}
+
+func detachFlag() *flags.Flag {
+	return flags.Bool("detach", "d", "Exit immediately instead of waiting for the end")
+}
+
+func parseLabel(text string) ([2]string, error) {
+	name, value, _ := strings.Cut(text, "=")
+	if name == "" {
+		return [2]string{}, errors.New("must be NAME=VALUE")
+	}
+	return [2]string{name, value}, nil
+}
+
+func runMove(ctx context.Context, cli *command.CLI, in command.Input) error {
+	m := api.VolumeMove{Names: in.Args, All: in.Bool("all"), Limit: flags.Get[uint64](in.Set, "limit")}
+	if last := len(in.Args) - 1; last > 0 {
+		m.Names, m.Node = in.Args[:last], in.Args[last]
+	}
+	return start(ctx, cli, base+"/move", m, in.Bool("detach"))
+}
+
+func runFailover(ctx context.Context, cli *command.CLI, in command.Input) error {
+	m := api.VolumeMove{Names: in.Args[:1], Force: in.Bool("force")}
+	if len(in.Args) > 1 {
+		m.Node = in.Args[1]
+	}
+	return start(ctx, cli, base+"/failover", m, in.Bool("detach"))
+}
+
+func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
+	change := api.VolumeChange{Home: in.Text("home"), Force: in.Bool("force"), RemoveLabels: in.List("label-rm"), AddLabels: map[string]string{}}
+	for _, label := range flags.Get[[][2]string](in.Set, "label-add") {
+		change.AddLabels[label[0]] = label[1]
+	}
+	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/update", change, nil) })
+}
+
+func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/cancel", nil, nil) })
+}
+
+func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return cli.Each(in.Args, func(name string) error {
+		remove := func() error {
+			return cli.Ask(ctx, http.MethodDelete, fmt.Sprintf("%s?force=%t", pathOf(name), in.Bool("force")), nil, nil)
+		}
+		if err := remove(); err != nil {
+			return err
+		}
+		return watch(ctx, cli, name, func(s *api.VolumeStatus) (bool, error) {
+			switch {
+			case s == nil || s.State != string(api.VolumeRemoving):
+				return true, nil
+			case s.Problem == "":
+				return false, nil
+			case in.Bool("force"):
+				return true, remove()
+			}
+			return true, fmt.Errorf("volume %s is not removed yet, and the swarm keeps trying: %s", name, s.Problem)
+		})
+	})
+}

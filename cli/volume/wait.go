@@ -1,0 +1,136 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/go-units"
+
+	"shoal/cli/command"
+	"shoal/internal/api"
+	"shoal/internal/notify"
+)
+
+const (
+	// progressEvery is how often a transfer says how far it is.
+	progressEvery = 5 * time.Second
+	// startWait bounds the wait for a task after its data has arrived: it may be stopped, or slow to start.
+	startWait = 30 * time.Second
+)
+
+// watch calls look with the status of a volume, nil if there is none, until that is done or the user interrupts.
+func watch(ctx context.Context, cli *command.CLI, name string, look func(*api.VolumeStatus) (done bool, err error)) error {
+	for answered := time.Now(); ; {
+		s := new(api.VolumeStatus)
+		err := cli.Ask(ctx, http.MethodGet, pathOf(name), nil, s)
+		if errdefs.IsNotFound(err) {
+			s, err = nil, nil
+		}
+		switch {
+		case err == nil:
+			if done, err := look(s); done || err != nil {
+				return err
+			}
+			answered = time.Now()
+		case ctx.Err() == nil && time.Since(answered) > command.UnreachableFor:
+			return fmt.Errorf("%w; the swarm goes on with volume %s: \"shoal volume inspect --pretty %[2]s\" shows how far it is", err, name)
+		}
+		if !notify.Sleep(ctx, command.PollEvery) {
+			return command.ExitError{Code: command.ExitFailed, Msg: fmt.Sprintf("The swarm goes on with volume %s: \"shoal volume inspect --pretty %[1]s\" shows how far it is, and \"shoal volume cancel %[1]s\" ends it.", name)}
+		}
+	}
+}
+
+// start sends a request that begins an operation, and shows its progress until it has ended.
+func start(ctx context.Context, cli *command.CLI, path string, request any, detach bool) error {
+	var started api.Started
+	if err := cli.Ask(ctx, http.MethodPost, path, request, &started); err != nil {
+		return err
+	}
+	cli.Warn(started.Warnings)
+	if detach {
+		fmt.Fprintln(cli.Out, strings.Join(started.Volumes, "\n"))
+		return nil
+	}
+	p := &progress{cli: cli, started: started, names: strings.Join(started.Volumes, ", ")}
+	return watch(ctx, cli, started.Volumes[0], p.show)
+}
+
+// progress prints a line for each step of an operation.
+type progress struct {
+	cli     *command.CLI
+	started api.Started
+	names   string
+
+	step      string
+	shown     time.Time // when the last line was printed
+	completed time.Time // when the operation was first seen to be
+}
+
+func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
+	switch {
+	case s != nil && s.Operation != nil && s.Operation.ID == p.started.ID:
+		if s.Problem != "" {
+			return true, fmt.Errorf("%s: the data has not arrived, and the swarm keeps trying: %s", p.names, s.Problem)
+		}
+		p.showStep(s)
+		return false, nil
+	case !p.completed.IsZero():
+	case s == nil || s.Outcome == nil || s.Outcome.ID != p.started.ID:
+		return true, fmt.Errorf("%s: something else was done with it since, so the outcome is unknown", p.names)
+	case s.Outcome.Failed && s.Outcome.Kind == api.OperationMove:
+		return true, fmt.Errorf("%s: the move failed, and the data stays on %s: %s", p.names, s.Node, s.Outcome.Text)
+	case s.Outcome.Failed:
+		return true, fmt.Errorf("%s: the %s failed: %s", p.names, s.Outcome.Kind, s.Outcome.Text)
+	default:
+		p.completed = time.Now()
+		fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, s.Outcome.Text)
+		if b := s.Backup; s.Outcome.Kind == api.OperationBackup {
+			if b.Every > 0 {
+				fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, schedule(b))
+			}
+			return true, nil
+		}
+	}
+	if s == nil || !s.Starting {
+		return true, nil
+	}
+	if time.Since(p.completed) > startWait {
+		fmt.Fprintf(p.cli.Err, "No task runs with it yet: \"shoal explain %s\" says why.\n", strings.Join(s.Services[:min(1, len(s.Services))], ""))
+		return true, nil
+	}
+	return false, nil
+}
+
+func (p *progress) showStep(s *api.VolumeStatus) {
+	op, step := s.Operation, ""
+	switch {
+	case op.Kind == api.OperationBackup:
+		step = "saving on " + s.Node
+	case op.Kind == api.OperationRestore && op.Phase == api.PhaseCopying:
+		step = "reading the backup on " + op.Node
+	case op.Phase == api.PhaseCopying:
+		step = "copying to " + op.Node
+	case len(s.Services) == 0 || op.Phase == api.PhaseArriving:
+		return
+	case op.Phase == api.PhasePreparing:
+		step = "preparing " + strings.Join(s.Services, ", ") + " on " + op.Node
+	default:
+		step = "stopping " + strings.Join(s.Services, ", ")
+	}
+	switch {
+	case step != p.step:
+		fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, step)
+	case op.Bytes > 0 && time.Since(p.shown) >= progressEvery:
+		fmt.Fprintf(p.cli.Out, "%s: %s, %s so far\n", p.names, step, size(op.Bytes))
+	default:
+		return
+	}
+	p.step, p.shown = step, time.Now()
+}
+
+func size(bytes uint64) string { return units.HumanSizeWithPrecision(float64(bytes), 3) }

@@ -1,0 +1,69 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"shoal/internal/api"
+)
+
+// staleBackup is from what age on a backup without a schedule is not recent any more.
+const staleBackup = 7 * 24 * time.Hour
+
+// volumes warns of volumes whose data is in danger, or out of reach.
+func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
+	var unsaved []string
+	fine := 0
+	for _, v := range all {
+		before := len(*f)
+		inspect := `"shoal volume inspect --pretty ` + v.Name + `" shows more`
+		if v.Problem != "" {
+			f.warn(CheckVolumes, v.Name, oneLine(v.Problem), inspect)
+		}
+		if v.Node == "" {
+			continue
+		}
+		f.copies(v, now, inspect)
+		for _, old := range v.Former {
+			f.warn(CheckVolumes, v.Name, fmt.Sprintf("node %s has data of until %s, which is not in use", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
+				fmt.Sprintf(`take from it what you need, then "docker volume rm %s" there`, old.Volume))
+		}
+		switch b := v.Backup; {
+		case b == nil && len(v.Services) > 0:
+			unsaved = append(unsaved, v.Name)
+			continue
+		case b == nil:
+		case b.Problem != "":
+			f.warn(CheckVolumes, v.Name, "its last backup failed: "+oneLine(b.Problem), `remove the cause, then try with "shoal volume backup `+v.Name+`"`)
+		case b.Every > 0 && now.Sub(b.At) > 2*b.Every+time.Minute, b.Every == 0 && now.Sub(b.At) > staleBackup && len(v.Services) > 0:
+			f.warn(CheckVolumes, v.Name, "was last backed up "+span(now.Sub(b.At))+" ago", `"shoal volume backup --every 1d `+v.Name+`" does it now, and each day`)
+		}
+		if len(*f) == before {
+			fine++
+		}
+	}
+	if len(unsaved) > 0 {
+		if most := 5; len(unsaved) > most {
+			unsaved = append(unsaved[:most], fmt.Sprintf("%d more", len(unsaved)-most))
+		}
+		f.warn(CheckVolumes, "backups", "none was ever made of "+strings.Join(unsaved, ", "), `"shoal volume backup --every 1d --keep 14 VOLUME TARGET" makes one each day`)
+	}
+	if fine > 0 {
+		f.ok(CheckVolumes, "cluster", fmt.Sprintf("%d with a home, and nothing overdue", fine))
+	}
+}
+
+func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
+	if has := 1 + len(v.Copies); has < v.WantedCopies && v.Problem == "" {
+		f.warn(CheckVolumes, v.Name, fmt.Sprintf("should be on %d nodes, and is on %d", v.WantedCopies, has), "make more nodes ready and active, or lower its label "+api.CopiesLabel)
+	}
+	for _, c := range v.Copies {
+		switch {
+		case c.Problem != "":
+			f.warn(CheckVolumes, v.Name, "its last copy to "+c.Node+" failed: "+oneLine(c.Problem), "remove the cause: it is tried again within a minute")
+		case v.Problem == "" && v.CopyEvery > 0 && !c.At.IsZero() && now.Sub(c.At) > 3*v.CopyEvery+time.Minute:
+			f.warn(CheckVolumes, v.Name, "its copy on "+c.Node+" is "+span(now.Sub(c.At))+" old", todo)
+		}
+	}
+}
