@@ -14,5 +14,5 @@ type VolumeUser struct {
 	ID, Name string
 	TaskID   string // "" if it is no task
 	PID      int
-	Writes   bool
+	Writes   bool // it is not paused, and its mount is not read-only
 }

@@ -74,7 +74,7 @@ func (e *Executor) VolumeUsers(ctx context.Context, name string) (users []task.V
 		if err != nil {
 			return nil, translateError(err)
 		}
-		writes := slices.ContainsFunc(in.Mounts, func(m container.MountPoint) bool { return m.Name == name && m.RW })
+		writes := !in.State.Paused && slices.ContainsFunc(in.Mounts, func(m container.MountPoint) bool { return m.Name == name && m.RW })
 		users = append(users, task.VolumeUser{ID: s.ID, Name: strings.TrimPrefix(in.Name, "/"), TaskID: s.Labels[labelTaskID], PID: in.State.Pid, Writes: writes})
 	}
 	return users, nil

@@ -49,7 +49,7 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 		Volume: name, Passphrase: job.Backup.Passphrase, ClusterID: job.ClusterID, Write: job.Kind == api.JobBackup, TakeOver: job.TakeOver,
 	})
 	if errors.Is(err, backup.ErrOtherCluster) {
-		err = fmt.Errorf("%w; if that swarm is gone, add --take-over", err)
+		err = fmt.Errorf("%w; use another target or, if that swarm is gone, add --take-over", err)
 	}
 	if err != nil {
 		_ = store.Close()

@@ -88,18 +88,17 @@ func (f freezer) set(value string) error {
 // are pairs of a value and a file.
 const thawScript = `trap '' HUP INT TERM; read -r _; while [ $# -gt 0 ]; do echo "$1" >"$2"; shift 2; done`
 
-// freeze stops all processes of some containers. One that a user has paused is left alone.
+// freeze stops all processes of some containers. If daemon and guard are both killed, the next pause
+// of the same containers ends this one, too.
 func freeze(ctx context.Context, containers []task.VolumeUser) (thaw func(), err error) {
 	var all []freezer
-	args := []string{"-c", thawScript, "shoal-thaw"}
+	args := []string{"-c", thawScript, "thaw"} // not named after shoal, or "pkill -f shoal" would end both
 	for _, c := range containers {
 		f, err := freezerOf(c)
 		if err != nil {
 			return nil, err
 		}
-		if !f.isFrozen() {
-			all, args = append(all, f), append(args, f.off, f.file)
-		}
+		all, args = append(all, f), append(args, f.off, f.file)
 	}
 	if len(all) == 0 {
 		return func() {}, nil

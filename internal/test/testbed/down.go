@@ -39,6 +39,7 @@ func (b *Bed) endHosts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer thawing(filepath.Join("shoal-testbed", b.Name(), "*"))()
 	var ending []process
 	for _, pid := range holders {
 		p, ok := openProcess(pid, func(pid int) bool { return slices.Contains(cmdline(pid), b.Dir()) })

@@ -119,6 +119,7 @@ func endAll(ctx context.Context, sig unix.Signal, found []process) error {
 func (h *Host) Crash(ctx context.Context) error {
 	found, err := h.processes(func(argv []string) bool { return !slices.Contains(argv, marker) })
 	defer closeAll(found)
+	defer thawing(h.cgroup())()
 	if err := errors.Join(err, endAll(ctx, unix.SIGKILL, found)); err != nil {
 		return err
 	}

@@ -107,7 +107,7 @@ func (r *Repository) checkOwner(c config) error {
 		return r.damaged(configName, "fails authentication")
 	}
 	if string(owner) != r.options.ClusterID {
-		return fmt.Errorf("%w: cluster %s writes %s; use another target, or take them over", ErrOtherCluster, owner, r.options.Volume)
+		return fmt.Errorf("%w: cluster %s writes %s", ErrOtherCluster, owner, r.options.Volume)
 	}
 	return nil
 }

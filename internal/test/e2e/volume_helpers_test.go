@@ -1,0 +1,193 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"shoal/internal/api"
+	"shoal/internal/test/testbed"
+)
+
+// ledgerScript is a database with two volumes. It numbers its records, writes each to both, and then
+// acknowledges it in a directory that all hosts share. There it also says with what it has started.
+const ledgerScript = `trap 'exit 0' TERM
+touch /data/log /wal/log /shared/acked
+if [ ! -e /shared/seeded ]; then
+	mkdir -p /data/sub/deep && cd /data
+	head -c 3000000 /dev/urandom >big
+	echo x >sub/file && chown 70:71 sub/file && chmod 4750 sub/file && touch -d '2001-02-03 04:05:06' sub/file
+	ln sub/file hard && ln -s sub/deep link && mkfifo fifo && truncate -s 1G sparse
+	chown 70:70 . && chmod 750 . && touch /shared/seeded
+fi
+cd /data
+n=$(wc -l <log)
+seq 1 $n | cmp -s - log || n=-1
+seed=$({ md5sum big; stat -c '%n %u:%g %a %h %F' . hard link fifo sub/deep; stat -c '%Y' sub/file; du -k sparse; readlink link; } 2>&1 | md5sum | cut -c1-8)
+echo "$NODE $n $(wc -l </wal/log) $(wc -l </shared/acked) $seed" >>/shared/starts
+cp log /wal/log && cp log /shared/acked
+while :; do
+	n=$((n + 1))
+	echo $n >>/data/log; echo $n >>/wal/log; [ -e /shared/fenced.$NODE ] || echo $n >>/shared/acked
+	usleep 100000
+done`
+
+// ledger is the service shop_db, which runs ledgerScript with the volumes shop_data and shop_wal.
+type ledger struct {
+	t   *testing.T
+	bed *testbed.Bed
+	dir string
+}
+
+// ledgerStart is what a task found.
+type ledgerStart struct {
+	node            string
+	data, wal, were int    // records in the two volumes, and how many had been acknowledged; data is -1 if they have gaps
+	seed            string // the same as long as the other files are
+}
+
+// newLedger writes the stack file, with labels for the volume of data.
+func newLedger(t *testing.T, bed *testbed.Bed, labels map[string]string) *ledger {
+	l := &ledger{t, bed, t.TempDir()}
+	if labels == nil {
+		labels = map[string]string{}
+	}
+	file, err := json.Marshal(map[string]any{
+		"services": map[string]any{"db": map[string]any{
+			"image": testbed.WebV1, "command": []string{"sh", "/shared/ledger.sh"}, "environment": []string{"NODE={{.Node.Hostname}}"},
+			"volumes": []string{"data:/data", "wal:/wal", l.dir + ":/shared"}, "network_mode": "none",
+			"deploy": map[string]any{"update_config": map[string]string{"monitor": "300ms"}},
+		}},
+		"volumes": map[string]any{"data": map[string]any{"labels": labels}, "wal": nil},
+	})
+	l.must(err)
+	l.must(os.WriteFile(l.file(), file, 0o600))
+	l.must(os.WriteFile(filepath.Join(l.dir, "ledger.sh"), []byte(ledgerScript), 0o600))
+	return l
+}
+
+func (l *ledger) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+func (l *ledger) file() string { return filepath.Join(l.dir, "stack.yml") }
+
+func (l *ledger) deploy() {
+	l.t.Helper()
+	n := len(l.starts())
+	testbed.Must(l.t, l.bed.Host(0).Shoal("stack", "deploy", "--resolve-image", "never", "-c", l.file(), "shop"))
+	l.started(n)
+}
+
+func (l *ledger) starts() (all []ledgerStart) {
+	l.t.Helper()
+	text, _ := os.ReadFile(filepath.Join(l.dir, "starts"))
+	for _, line := range lines(string(text)) {
+		var s ledgerStart
+		if _, err := fmt.Sscan(line, &s.node, &s.data, &s.wal, &s.were, &s.seed); err != nil && line != "" {
+			l.t.Fatalf("start %q: %v", line, err)
+		} else if err == nil {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// started waits until there have been more than n starts, and returns the last. Each must have found whole data.
+func (l *ledger) started(n int) ledgerStart {
+	l.t.Helper()
+	var all []ledgerStart
+	testbed.Eventually(l.t, patience, func() error {
+		if all = l.starts(); len(all) <= n {
+			return fmt.Errorf("no task has started after these: %+v", all)
+		}
+		return nil
+	})
+	for _, s := range all {
+		if s.data < 0 || s.seed != all[0].seed || s.data != s.wal && s.data != s.wal+1 {
+			l.t.Fatalf("a task has started with damaged data, or with volumes of different moments: %+v of %+v", s, all)
+		}
+	}
+	return all[len(all)-1]
+}
+
+// lostNothing fails the test unless each task has found all that was acknowledged.
+func (l *ledger) lostNothing() {
+	l.t.Helper()
+	for _, s := range l.starts() {
+		if s.data < s.were {
+			l.t.Fatalf("records were lost: %+v of %+v", s, l.starts())
+		}
+	}
+}
+
+// acked returns the number of the last record.
+func (l *ledger) acked() int {
+	text, _ := os.ReadFile(filepath.Join(l.dir, "acked"))
+	return strings.Count(string(text), "\n")
+}
+
+// writes waits until further records are acknowledged, and returns the number of the last.
+func (l *ledger) writes() (n int) {
+	l.t.Helper()
+	before := l.acked()
+	testbed.Eventually(l.t, patience, func() error {
+		if n = l.acked(); n < before+2 {
+			before = min(before, n)
+			return fmt.Errorf("the service does not write: record %d is the last", n)
+		}
+		return nil
+	})
+	return n
+}
+
+// home returns the host that has the volumes.
+func (l *ledger) home() *testbed.Host {
+	l.t.Helper()
+	h, err := l.bed.Lookup(volumeIs(l.t, l.bed.Host(0), "shop_data", func(api.VolumeStatus) bool { return true }).Node)
+	l.must(err)
+	return h
+}
+
+// volumeIs waits until the status of a volume meets a condition.
+func volumeIs(t testing.TB, h *testbed.Host, name string, condition func(api.VolumeStatus) bool) (s api.VolumeStatus) {
+	t.Helper()
+	testbed.Eventually(t, patience, func() error {
+		r := h.Shoal("volume", "inspect", "--format", "{{json .}}", name)
+		s = api.VolumeStatus{}
+		if err := r.Err(); err != nil {
+			return err
+		}
+		if err := json.Unmarshal([]byte(r.Stdout), &s); err != nil || !condition(s) {
+			return fmt.Errorf("volume %s is not as expected (%v): %s", name, err, r.Stdout)
+		}
+		return nil
+	})
+	return s
+}
+
+// volumeFile returns where this machine sees a file in a volume of a host.
+func volumeFile(h *testbed.Host, volume, name string) string {
+	return filepath.Join(h.Dir(), "var/lib/docker/volumes", volume, "_data", name)
+}
+
+// hasNoData waits until a host has no volume with any file, but for those named.
+func hasNoData(t testing.TB, h *testbed.Host, but ...string) {
+	t.Helper()
+	testbed.Eventually(t, patience, func() error {
+		files, err := filepath.Glob(volumeFile(h, "*", "*"))
+		for _, f := range files {
+			if volume := filepath.Base(filepath.Dir(filepath.Dir(f))); !strings.Contains(" "+strings.Join(but, " ")+" ", " "+volume+" ") {
+				return fmt.Errorf("%s still has %s", h.Name, strconv.Quote(f))
+			}
+		}
+		return err
+	})
+}
