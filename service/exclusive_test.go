@@ -222,6 +222,12 @@ func TestExclusiveMoves(t *testing.T) {
 			w.wait(starts / 4)
 			w.expectRunning("1:1")
 		},
+		"rebalance": func(w *world, old *api.Task) {
+			moved := api.Clone(old)
+			moved.Leave = true
+			w.update(func(tx *store.Tx) error { return tx.Put(moved) })
+			w.setNode(old.NodeID, func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityPause }) // so that the other is better
+		},
 		"update": func(w *world, _ *api.Task) {
 			w.change("v2", updating(swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}))
 		},
