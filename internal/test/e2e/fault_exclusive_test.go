@@ -54,7 +54,7 @@ func TestExclusive(t *testing.T) {
 	if n > 3 {
 		db.suffer(hostLost)
 	}
-	t.Logf("%d faults, %d tasks had the lock", n, len(db.holders()))
+	t.Logf("%d tasks had the lock, one after the other", len(db.holders()))
 
 	// Nothing is left that costs anything.
 	testbed.Must(t, first.on.Shoal("service", "rm", "db", "steady"))
