@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -53,7 +54,7 @@ func TestExclusive(t *testing.T) {
 	if n > 3 {
 		db.suffer(hostLost)
 	}
-	t.Logf("%d faults, %d tasks had the lock", n, len(db.holders()))
+	t.Logf("%d tasks had the lock, one after the other", len(db.holders()))
 
 	// Nothing is left that costs anything.
 	testbed.Must(t, first.on.Shoal("service", "rm", "db", "steady"))
@@ -134,8 +135,10 @@ var (
 		return func() {}
 	}}
 	hostLost = hostFault{"host lost", func(l *locker, h *testbed.Host) func() {
+		pid := inspect(l.t, h, "db.1."+l.holder().task).State.Pid
 		l.must(h.LinkDown())
 		do(l.t, h.Crash)
+		h.Run(l.t.Context(), "kill", "-KILL", strconv.Itoa(pid)) // Crash does not reach into its PID namespace
 		return func() {
 			do(l.t, func(ctx context.Context) error { return errors.Join(h.LinkUp(), h.Boot(ctx)) })
 		}
