@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -135,10 +134,8 @@ var (
 		return func() {}
 	}}
 	hostLost = hostFault{"host lost", func(l *locker, h *testbed.Host) func() {
-		pid := inspect(l.t, h, "db.1."+l.holder().task).State.Pid
 		l.must(h.LinkDown())
 		do(l.t, h.Crash)
-		h.Run(l.t.Context(), "kill", "-KILL", strconv.Itoa(pid)) // Crash does not reach into its PID namespace
 		return func() {
 			do(l.t, func(ctx context.Context) error { return errors.Join(h.LinkUp(), h.Boot(ctx)) })
 		}

@@ -46,7 +46,9 @@ func TestVolumes(t *testing.T) {
 		t.Fatalf("a move to a full disk: %+v, %+v", failed, failed.Outcome)
 	}
 	untouched(t, a, "shop_db", first)
-	shown(t, func() testbed.Result { return b.Run(t.Context(), "sh", "-c", "echo left: $(ls /var/lib/docker/volumes).") }, "left: ballast.")
+	shown(t, func() testbed.Result {
+		return b.Run(t.Context(), "sh", "-c", "echo left: $(ls /var/lib/docker/volumes).")
+	}, "left: ballast.")
 	testbed.Must(t, b.Run(t.Context(), "umount", "/var/lib/docker/volumes"))
 
 	contains(t, testbed.Must(t, m.Shoal("volume", "move", "shop_data", "shop_wal", "h3")), "moved from h2 to h3")

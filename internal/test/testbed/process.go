@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -81,6 +82,20 @@ func (h *Host) processes(is func(argv []string) bool) ([]process, error) {
 	return found, err
 }
 
+// containerProcesses returns those in the host's containers, which have PID namespaces of their own.
+func (h *Host) containerProcesses() (found []process) {
+	_ = eachProcess(func(pid int) { // processes has reported if /proc cannot be read
+		p, ok := openProcess(pid, func(pid int) bool {
+			groups, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cgroup"))
+			return bytes.Contains(groups, []byte(":"+h.cgroup()+"/"))
+		})
+		if ok {
+			found = append(found, p)
+		}
+	})
+	return found
+}
+
 func namespaceOf(pid int) string {
 	return filepath.Join("/proc", strconv.Itoa(pid), "ns", "pid")
 }
@@ -118,6 +133,7 @@ func endAll(ctx context.Context, sig unix.Signal, found []process) error {
 // Unlike after a reboot, the kernel keeps the host's network settings.
 func (h *Host) Crash(ctx context.Context) error {
 	found, err := h.processes(func(argv []string) bool { return !slices.Contains(argv, marker) })
+	found = append(found, h.containerProcesses()...)
 	defer closeAll(found)
 	defer thawing(h.cgroup())()
 	if err := errors.Join(err, endAll(ctx, unix.SIGKILL, found)); err != nil {
