@@ -1,0 +1,108 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"go.uber.org/zap"
+
+	"shoal/internal/api"
+	"shoal/task"
+	"shoal/task/volume/mirror"
+	"shoal/task/volume/tree/treetest"
+)
+
+var must = treetest.Must
+
+// engine keeps volumes in a directory, as the local driver does.
+type engine struct {
+	t   *testing.T
+	dir string
+
+	mu      sync.Mutex
+	users   map[string][]task.VolumeUser
+	stopped map[string]bool // volumes that a stopped container has
+	calls   int
+	failAt  int // the call from which on all fail; 0 for none
+}
+
+func newAgent(t *testing.T) (*Agent, *engine) {
+	e := &engine{t: t, dir: t.TempDir(), users: map[string][]task.VolumeUser{}, stopped: map[string]bool{}}
+	return New(Config{Engine: e, State: func() *api.NodeState { return nil }, Log: zap.NewNop()}), e
+}
+
+func (e *engine) call() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.calls++; e.failAt > 0 && e.calls >= e.failAt {
+		return errdefs.ErrUnavailable
+	}
+	return nil
+}
+
+func (e *engine) data(name string) string { return filepath.Join(e.dir, name, "_data") }
+
+func (e *engine) Volume(_ context.Context, name string) (task.Volume, error) {
+	err := e.call()
+	if err == nil && !exists(filepath.Join(e.dir, name)) {
+		err = errdefs.ErrNotFound
+	}
+	return task.Volume{Dir: e.data(name)}, err
+}
+
+func (e *engine) CreateVolume(_ context.Context, name string, _ map[string]string) (task.Volume, error) {
+	err := e.call()
+	if err == nil && !exists(filepath.Join(e.dir, name)) {
+		err = os.MkdirAll(e.data(name), 0o755)
+	}
+	return task.Volume{Dir: e.data(name)}, err
+}
+
+func (e *engine) RemoveVolume(_ context.Context, name string) error {
+	if err := e.call(); err != nil {
+		return err
+	}
+	if e.stopped[name] {
+		return errdefs.ErrConflict
+	}
+	return os.RemoveAll(filepath.Join(e.dir, name))
+}
+
+func (e *engine) VolumeUsers(_ context.Context, name string) ([]task.VolumeUser, error) {
+	return e.users[name], e.call()
+}
+
+func (e *engine) RootDir(context.Context) (string, error)     { return e.dir, e.call() }
+func (e *engine) Shell(context.Context, string, string) error { return errors.ErrUnsupported }
+
+// put gives a volume one file with a text.
+func (e *engine) put(name, text string) {
+	must(e.t, os.MkdirAll(e.data(name), 0o755), os.WriteFile(filepath.Join(e.data(name), "file"), []byte(text), 0o644))
+}
+
+// text returns what put wrote; "" if the volume does not have it.
+func (e *engine) text(name string) string {
+	text, _ := os.ReadFile(filepath.Join(e.data(name), "file"))
+	return string(text)
+}
+
+// putCopy makes a copy of a volume, as put does.
+func (e *engine) putCopy(name, version, text string) {
+	dir := e.data(copyPrefix + name)
+	must(e.t, os.MkdirAll(filepath.Join(dir, dataDir), 0o755), os.WriteFile(filepath.Join(dir, dataDir, "file"), []byte(text), 0o644))
+	_, err := mirror.Adopt(e.t.Context(), dir, version)
+	must(e.t, err)
+}
+
+func run(t *testing.T, a *Agent, job api.VolumeJob, names ...string) (api.JobResult, error) {
+	for _, name := range names {
+		job.Volumes = append(job.Volumes, api.JobVolume{Name: name})
+	}
+	return a.Run(t.Context(), job, new(atomic.Uint64))
+}

@@ -1,0 +1,92 @@
+package volume
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+	"shoal/internal/notify"
+	"shoal/task"
+	"shoal/task/volume/tree/treetest"
+)
+
+// contained starts a process in a cgroup of its own that can be frozen.
+func contained(t *testing.T, test func(*testing.T, task.VolumeUser, freezer)) {
+	treetest.NeedRoot(t)
+	root := filepath.Join(cgroupRoot, "freezer")
+	if !exists(root) {
+		root = cgroupRoot
+	}
+	c := task.VolumeUser{ID: "shoal-test-" + api.NewID(), Name: "db", Writes: true}
+	dir := filepath.Join(root, c.ID)
+	must(t, os.Mkdir(dir, 0o755))
+	process := exec.Command("sleep", "600")
+	must(t, process.Start())
+	c.PID = process.Process.Pid
+	must(t, os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(c.PID)), 0))
+	f, err := freezerOf(c)
+	t.Cleanup(func() {
+		must(t, f.set(f.off), process.Process.Kill())
+		_ = process.Wait()
+		must(t, os.Remove(dir))
+	})
+	must(t, err)
+	test(t, c, f)
+}
+
+// TestOnePauseForAllVolumes: it lasts from when the last volume is ready until the last is done.
+func TestOnePauseForAllVolumes(t *testing.T) {
+	contained(t, func(t *testing.T, c task.VolumeUser, f freezer) {
+		a, e := newAgent(t)
+		e.users["a"], e.users["b"] = []task.VolumeUser{c}, []task.VolumeUser{c}
+		pause := a.pauser([]api.JobVolume{{Name: "a"}, {Name: "b"}}, new(moment))
+		var resume [2]func() error
+		var both sync.WaitGroup
+		for i := range resume {
+			both.Go(func() {
+				var err error
+				if resume[i], err = pause(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		both.Wait()
+		if must(t, resume[0]()); !f.isFrozen() {
+			t.Error("the container goes on while a volume is still read")
+		}
+		e.users["b"] = append(e.users["b"], task.VolumeUser{Name: "late", Writes: true})
+		if err := resume[1](); err == nil || !strings.Contains(err.Error(), "late started") || f.isFrozen() {
+			t.Errorf("after the pause: %v, frozen: %v", err, f.isFrozen())
+		}
+	})
+}
+
+// TestKilledInPause: containers go on without the daemon.
+func TestKilledInPause(t *testing.T) {
+	const variable = "SHOAL_TEST_FREEZE"
+	if id, pid, ok := strings.Cut(os.Getenv(variable), " "); ok {
+		n, _ := strconv.Atoi(pid)
+		_, err := freeze(t.Context(), []task.VolumeUser{{ID: id, PID: n}})
+		must(t, err, syscall.Kill(os.Getpid(), syscall.SIGKILL))
+	}
+	contained(t, func(t *testing.T, c task.VolumeUser, f freezer) {
+		daemon := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		daemon.Env = append(os.Environ(), variable+"="+c.ID+" "+strconv.Itoa(c.PID))
+		if err := daemon.Run(); err == nil || !strings.Contains(err.Error(), "killed") {
+			t.Fatalf("it was not killed in its pause: %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if notify.Until(ctx, time.Millisecond, func() bool { return !f.isFrozen() }); f.isFrozen() {
+			t.Error("the container is still frozen")
+		}
+	})
+}
