@@ -277,7 +277,7 @@ var Fields = []Field{
 	{"networks.*.labels", Honored, ""},
 	{"networks.*.name", Honored, ""},
 
-	{"volumes", Honored, "made on a node when a task needs them there"},
+	{"volumes", Honored, "made on a node when a task needs them there; with a home, tasks stay with their data"},
 	{"volumes.*.driver", Honored, ""},
 	{"volumes.*.driver_opts", Honored, "a node that has the volume keeps it as it is; `shoal explain` names the nodes where it differs"},
 	{"volumes.*.external", Honored, ""},
