@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"shoal/cli/access"
+	"shoal/cli/alert"
 	"shoal/cli/command"
 	"shoal/cli/file"
 	"shoal/cli/flags"
@@ -44,6 +45,7 @@ func (s *invocation) commands() *cli.Command {
 			s.newCommand("shoal", ui.Command()),
 			s.newCommand("shoal", node.DFCommand()),
 			s.newCommand("shoal", access.AuditCommand()),
+			s.commandGroup("notify", "Manage who is told when something is wrong", alert.Commands()),
 			s.commandGroup("stack", "Manage Swarm stacks", stack.Commands()),
 			s.commandGroup("quota", "Manage what stacks may use", stack.QuotaCommands()),
 			s.commandGroup("network", "Manage networks", network.Commands()),

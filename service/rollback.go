@@ -3,6 +3,7 @@ package service
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -67,4 +68,9 @@ func refers(v *store.View, spec *swarm.ServiceSpec) error {
 		}
 	}
 	return nil
+}
+
+// UpdateFailed reports whether a rollback that is complete was the cluster's own decision, not a user's.
+func UpdateFailed(u *swarm.UpdateStatus) bool {
+	return !strings.HasPrefix(u.Message, completed("rollback", 0, 0))
 }

@@ -9,7 +9,7 @@ import (
 
 // Names of the indexes.
 const (
-	ByName    = "name"    // nodes (hostname), services, networks, volumes, registries (host), tokens, roles, quotas (stack), policies, verdicts (digest); current secrets and configs
+	ByName    = "name"    // nodes (hostname), services, networks, volumes, registries (host), tokens, roles, quotas (stack), policies, receivers, verdicts (digest); current secrets and configs
 	ByVersion = "version" // secrets and configs: also the old versions of a name
 	ByService = "service" // tasks, revisions
 	ByNode    = "node"    // tasks, container attachments
@@ -40,12 +40,13 @@ type View struct {
 	Registries Table[*api.Registry]
 	Volumes    Table[*api.Volume]
 
-	Tokens   Table[*api.Token]
-	Roles    Table[*api.Role]
-	Quotas   Table[*api.Quota]
-	Policies Table[*api.Policy]
-	Verdicts Table[*api.Verdict]
-	Audits   Table[*api.Audit]
+	Tokens    Table[*api.Token]
+	Roles     Table[*api.Role]
+	Quotas    Table[*api.Quota]
+	Policies  Table[*api.Policy]
+	Verdicts  Table[*api.Verdict]
+	Audits    Table[*api.Audit]
+	Receivers Table[*api.Receiver]
 
 	AuditBlocks     Table[*api.AuditBlock]
 	AuditDeliveries Table[*api.AuditDelivery]
@@ -54,7 +55,7 @@ type View struct {
 }
 
 // tableCount is the number of tables.
-const tableCount = 20
+const tableCount = 21
 
 // Files returns the table of secrets or of configs.
 func (v *View) Files(kind api.Kind) *Table[*api.File] {
@@ -154,6 +155,8 @@ func newView() *View {
 			Index[*api.Policy]{Name: ByName, Unique: true, Keys: func(p *api.Policy) []string { return one(p.Name) }}),
 		Verdicts: newTable(api.KindVerdict,
 			Index[*api.Verdict]{Name: ByName, Unique: true, Keys: func(v *api.Verdict) []string { return one(v.Digest) }}),
+		Receivers: newTable(api.KindReceiver,
+			Index[*api.Receiver]{Name: ByName, Unique: true, Keys: func(r *api.Receiver) []string { return one(r.Name) }}),
 		Audits:          newTable[api.Audit](api.KindAudit),
 		AuditBlocks:     newTable[api.AuditBlock](api.KindAuditBlock),
 		AuditDeliveries: newTable[api.AuditDelivery](api.KindAuditDelivery),
@@ -208,7 +211,7 @@ func (v *View) tables() [tableCount]**rows {
 		&v.Clusters.rows, &v.Nodes.rows, &v.Services.rows, &v.Revisions.rows, &v.Tasks.rows, &v.Networks.rows,
 		&v.Secrets.rows, &v.Configs.rows, &v.Chunks.rows, &v.Registries.rows, &v.ContainerAttachments.rows,
 		&v.Tokens.rows, &v.Roles.rows, &v.Quotas.rows, &v.Policies.rows, &v.Verdicts.rows,
-		&v.Audits.rows, &v.AuditBlocks.rows, &v.AuditDeliveries.rows, &v.Volumes.rows,
+		&v.Audits.rows, &v.AuditBlocks.rows, &v.AuditDeliveries.rows, &v.Volumes.rows, &v.Receivers.rows,
 	}
 }
 

@@ -23,7 +23,10 @@ func TestFormats(t *testing.T) {
 			string(KindVolume), string(VolumeLocating), string(VolumeShared), string(VolumeRemoving), string(OperationMove), string(OperationFailover), string(OperationBackup),
 			string(OperationRestore), string(PhaseCopying), string(PhasePreparing), string(PhaseStopping), string(PhaseArriving),
 		},
+		"receiver":       new(Receiver),
+		"receiver-words": []ReceiverType{ReceiverType(KindReceiver), ReceiverSlack, ReceiverMatrix, ReceiverNtfy, ReceiverEmail, ReceiverWebhook},
 		// Exchanged with clients.
+		"receiver-request": new(ReceiverRequest), "receiver-summary": new(ReceiverSummary),
 		"volume-status": new(VolumeStatus), "volume-move": new(VolumeMove), "volume-change": new(VolumeChange), "backup-request": new(BackupRequest), "started": new(Started),
 		"client-cert-request": new(ClientCertRequest), "client-cert": new(ClientCert), "explanation": new(Explanation),
 		"revision-summary": new(RevisionSummary), "preview-request": new(PreviewRequest), "preview": new(Preview),

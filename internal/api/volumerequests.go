@@ -65,6 +65,11 @@ type BackupStatus struct {
 	Problem    string        `json:",omitempty"`
 }
 
+// Overdue reports whether a whole backup of the schedule has been left out.
+func (b *BackupStatus) Overdue(now time.Time) bool {
+	return b.Every > 0 && now.Sub(b.At) > 2*b.Every+time.Minute
+}
+
 // VolumeMove asks for volumes to get another home.
 type VolumeMove struct {
 	Names []string

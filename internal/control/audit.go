@@ -140,6 +140,8 @@ func describe(v *store.View, was, is api.Object) (d description, ok bool) {
 		d.name, d.stack = o.Name, o.Labels[api.StackLabel]
 		d.Changes = diff(was, is, func(a, b *api.Volume) []string { return factChanges(volumeFacts(v, a), volumeFacts(v, b)) })
 		d.Changes = append(d.Changes, diff(was, is, func(a, b *api.Volume) []string { return specs.NameChanges("label ", a.Labels, b.Labels) })...)
+	case *api.Receiver:
+		d.name = o.Name
 	case *api.Registry:
 		d.name = o.Host
 		d.Changes = diff(was, is, func(a, b *api.Registry) []string { return specs.FieldChanges(*a, *b, "Meta") })

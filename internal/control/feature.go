@@ -32,6 +32,17 @@ func LabelsKnown(v *store.View, labels, old map[string]string) error {
 	return nil
 }
 
+// Without returns a node whose daemon lacks a feature; nil if there is none. A worker that has just joined,
+// and not said yet what it knows, does not count.
+func Without(v *store.View, f api.Feature) *api.Node {
+	for n := range v.Nodes.All() {
+		if !slices.Contains(n.Features, f) && (len(n.Features) > 0 || n.Role == swarm.NodeRoleManager && v.Nodes.Len() > 1) {
+			return n
+		}
+	}
+	return nil
+}
+
 // LabelsKnownTo returns an error if a service or the cluster has a label that a machine with these
 // features does not know: if it led, it would not tell nodes what the label asks for. remedy says who
 // it is, and what to do.
@@ -43,6 +54,9 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 	}
 	if !slices.Contains(features, api.FeatureVolumes) && hasHomes(v) {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has volumes with a home, a feature which " + remedy)
+	}
+	if !slices.Contains(features, api.FeatureAlerts) && v.Receivers.Len() > 0 {
+		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has receivers of alerts, a feature which " + remedy)
 	}
 	for s := range v.Services.All() {
 		if l := api.UnknownLabel(s.Spec.Labels, features); l != nil {

@@ -240,6 +240,8 @@ func subjectOf(v *store.View, o api.Object) subject {
 		return subject{access.Quotas, "", o.Stack}
 	case *api.Node:
 		return subject{access.Nodes, cmp.Or(o.Spec.Name, o.Description.Hostname), ""}
+	case *api.Receiver:
+		return subject{access.Cluster, "receiver " + o.Name, ""}
 	case *api.Registry:
 		return subject{access.Registries, o.Host, ""}
 	case *api.Token:

@@ -2,10 +2,8 @@ package control
 
 import (
 	"context"
-	"slices"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
@@ -39,17 +37,6 @@ func hasHomes(v *store.View) bool {
 		}
 	}
 	return v.Volumes.Len() > 0
-}
-
-// WithoutVolumes returns a node whose daemon does not know volumes with a home; nil if there is none. A
-// worker that has just joined, and not said yet what it knows, does not count.
-func WithoutVolumes(v *store.View) *api.Node {
-	for n := range v.Nodes.All() {
-		if !slices.Contains(n.Features, api.FeatureVolumes) && (len(n.Features) > 0 || n.Role == swarm.NodeRoleManager && v.Nodes.Len() > 1) {
-			return n
-		}
-	}
-	return nil
 }
 
 // volumeFacts are what the audit log shows of a volume. The URL of a target has no credentials.

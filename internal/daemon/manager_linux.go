@@ -15,6 +15,7 @@ import (
 	"shoal/cluster/rpc"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
+	"shoal/internal/alert"
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/doctor/collect"
@@ -49,7 +50,7 @@ func (m *manager) lead(ctx context.Context) error {
 	return m.Lead(ctx, m.sessions.Run, m.service.Run, m.scaler.Run, m.volumes.Run, m.nodes.FollowUsage, m.hosts.Run, m.certs.Run, m.control.RecordRefused, m.keeper.Run, m.sender.Run,
 		operation(clusterapi.RotateRoot), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6),
 		func(ctx context.Context) error { return gossip.RotateKeys(ctx, m.store) },
-		m.addresses)
+		alert.Watcher{Control: m.control, Disks: m.nodes.FileSystems}.Run, m.addresses)
 }
 
 // publishLeaderEvents reports each change of leaders. The first known leader is no

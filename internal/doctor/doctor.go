@@ -40,6 +40,7 @@ const (
 	CheckNames       = "names"
 	CheckAudit       = "audit"
 	CheckBackup      = "backup"
+	CheckAlerts      = "alerts"
 	CheckVolumes     = "volumes"
 )
 
@@ -95,6 +96,7 @@ func Diagnose(f Facts) []Finding {
 		out.audit(m.Audit, f.Now)
 		out.backup(m.Backup, f.Now)
 		out.volumes(m.Volumes, f.Now)
+		out.receivers(m.Receivers)
 	}
 	return out
 }

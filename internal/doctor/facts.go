@@ -84,10 +84,11 @@ type Member struct {
 	Floating    []api.AddressStatus // the swarm's own addresses; on a worker, only those that it should hold
 	NoIPv6      string              // why containers here get no IPv6 addresses although a network has them
 	Names       []NameClash
-	Audit       *AuditDelivery     // nil on a worker, and if the audit log is not sent on
-	Backup      Backup             // zero on a worker
-	Volumes     []api.VolumeStatus // none on a worker
-	EngineDisk  *EngineDisk        // nil if it cannot be measured
+	Audit       *AuditDelivery        // nil on a worker, and if the audit log is not sent on
+	Backup      Backup                // zero on a worker
+	Volumes     []api.VolumeStatus    // none on a worker
+	Receivers   []api.ReceiverSummary // of alerts; none on a worker
+	EngineDisk  *EngineDisk           // nil if it cannot be measured
 }
 
 // Backup is when the cluster was last saved, and how often it should be.

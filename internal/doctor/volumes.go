@@ -36,7 +36,7 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 		case b == nil:
 		case b.Problem != "":
 			f.warn(CheckVolumes, v.Name, "its last backup failed: "+oneLine(b.Problem), `remove the cause, then try with "shoal volume backup `+v.Name+`"`)
-		case b.Every > 0 && now.Sub(b.At) > 2*b.Every+time.Minute, b.Every == 0 && now.Sub(b.At) > staleBackup && len(v.Services) > 0:
+		case b.Overdue(now), b.Every == 0 && now.Sub(b.At) > staleBackup && len(v.Services) > 0:
 			f.warn(CheckVolumes, v.Name, "was last backed up "+span(now.Sub(b.At))+" ago", `"shoal volume backup --every 1d `+v.Name+`" does it now, and each day`)
 		}
 		if len(*f) == before {

@@ -72,7 +72,8 @@ func newWorld(t testing.TB) *world {
 		volume := func(stack string) *api.Volume {
 			return &api.Volume{Meta: api.Meta{ID: stack}, Name: stack, Labels: map[string]string{api.StackLabel: stack}}
 		}
-		return errors.Join(tx.Put(volume("shop")), tx.Put(volume("blog")))
+		receiver := &api.Receiver{Meta: api.Meta{ID: "ops"}, ReceiverSpec: api.ReceiverSpec{Name: "ops", Type: api.ReceiverWebhook, URL: "http://127.0.0.1:9"}}
+		return errors.Join(tx.Put(volume("shop")), tx.Put(volume("blog")), tx.Put(receiver))
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +172,7 @@ func ask(w *world, r *route, stack string) (path, body string) {
 		}
 	}
 	name := stack
-	if others := map[string]string{"nodes": "n1", "tokens": "a", "roles": "own"}; others[kind] != "" {
+	if others := map[string]string{"nodes": "n1", "tokens": "a", "roles": "own", "receivers": "ops"}; others[kind] != "" {
 		name = others[kind]
 	}
 	path = strings.NewReplacer("{id}", name, "{name}", name, "{ref}", name, "{host}", "docker.io", "{stack}", name, "{name...}", "busybox/json", "{rest...}", "images/busybox/push").Replace(path)

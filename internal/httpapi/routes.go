@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/clusterapi"
 	"shoal/internal/access"
+	"shoal/internal/alert"
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/notify"
@@ -179,6 +180,10 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("POST", "/shoal/volumes/{name}/backups", mayEverything(), managers, submitFor(volumeapi.Backups)),
 		on("POST", "/shoal/volumes/{name}/restore", mayEverything(), managers, submitFor(volumeapi.Restore)),
 		on("DELETE", "/shoal/volumes/{name}", mayEverything(), managers, s.volumeRemove),
+		on("GET", "/shoal/receivers", mayAll(access.Read, access.Services), managers, show(alert.List)),
+		on("POST", "/shoal/receivers", mayEverything(), managers, submit(alert.Add)),
+		on("POST", "/shoal/receivers/{name}/test", mayEverything(), managers, act(alert.Test)),
+		on("DELETE", "/shoal/receivers/{name}", mayEverything(), managers, act(alert.Remove)),
 		on("GET", "/shoal/addresses", may(access.Read, access.Nodes), managers, show(clusterapi.Addresses)),
 		on("GET", "/shoal/doctor", mayAll(access.Read, access.Nodes), anyNode, s.diagnose),
 		on("GET", "/shoal/explain/{ref}", may(access.Read, access.Services), managers, s.explain),

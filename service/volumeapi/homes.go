@@ -67,7 +67,7 @@ func mayHaveHome(v *store.View, s *api.Service, m api.VolumeMount) error {
 
 // mayGetHome returns why a volume that has no home cannot get one. The service with this ID asks for it.
 func mayGetHome(v *store.View, name, serviceID string) error {
-	if n := control.WithoutVolumes(v); n != nil {
+	if n := control.Without(v, api.FeatureVolumes); n != nil {
 		return refuse("volume %s cannot have a home while node %s runs an older version of shoal: upgrade it first, or remove it if it is gone: shoal node rm %[2]s", name, control.NodeName(v, n.ID))
 	}
 	for other := range v.Services.All() {

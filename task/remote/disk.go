@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"strings"
 	"time"
 
@@ -14,8 +15,8 @@ import (
 	"shoal/internal/api"
 )
 
-// methodDisk asks what the engine has on the node's disk.
-const methodDisk = "disk"
+// methodDisk asks what the engine has on the node's disk, and methodFileSystem only how full that is.
+const methodDisk, methodFileSystem = "disk", "file-system"
 
 const (
 	// diskTimeout bounds how long the leader waits for the nodes. An engine may need minutes to
@@ -36,6 +37,21 @@ func (n *Node) disk(ctx context.Context, _ json.RawMessage, w io.Writer) error {
 		n.Log.Warn("cannot measure the engine's disk", zap.Error(err)) // the other figures are still useful
 	}
 	return json.NewEncoder(w).Encode(out)
+}
+
+func (n *Node) fileSystem(ctx context.Context, _ json.RawMessage, w io.Writer) error {
+	found, err := n.FileSystem(ctx)
+	if err != nil {
+		return json.NewEncoder(w).Encode(nil) // the node's status says that its engine is unavailable
+	}
+	return json.NewEncoder(w).Encode(found)
+}
+
+// FileSystems returns those with the engines' data, by the nodes that answer.
+func (n *Nodes) FileSystems(ctx context.Context) map[string]api.FileSystem {
+	found := askAll[api.FileSystem](ctx, n, methodFileSystem, struct{}{})
+	maps.DeleteFunc(found, func(_ string, f api.FileSystem) bool { return f.Size == 0 })
+	return found
 }
 
 // NodeDisks implements control.DiskReader.

@@ -21,6 +21,7 @@ func TestFormats(t *testing.T) {
 		"volume-job":        new(api.VolumeJob),
 		"volume-job-report": new(jobReport),
 		"volume-jobs":       []api.JobKind{api.JobSend, api.JobActivate, api.JobDropCopy, api.JobKeepAsCopy, api.JobSetAside, api.JobDelete, api.JobBackup, api.JobRestore, api.JobListBackup},
+		"file-system-call":  methodFileSystem,
 		"access-call":       methodAccess,
 		"disk-call":         methodDisk,
 		"disk":              new(api.NodeDisk),

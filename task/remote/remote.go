@@ -58,7 +58,7 @@ func (n *Node) Methods() map[string]session.Method {
 	return map[string]session.Method{
 		methodLogs: n.logs, methodPorts: n.portOwners, methodImage: n.image, methodUsage: n.usage, methodFollow: n.followUsage,
 		methodAccess: n.access, methodCanary: n.canary, methodDisk: n.disk, methodHistory: n.usageHistory,
-		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob,
+		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob, methodFileSystem: n.fileSystem,
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/gossip"
 	"shoal/cluster/rpc"
 	"shoal/cluster/store"
+	"shoal/internal/alert"
 	"shoal/internal/api"
 	"shoal/internal/audit"
 	"shoal/internal/control"
@@ -101,7 +102,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		if cl := n.Store.View().Cluster(); cl != nil {
 			f.Backup = doctor.Backup{Last: cl.BackupAt, Every: clusterapi.BackupEvery(cl)}
 		}
-		f.Volumes = volumeapi.In(n.Store.View())
+		f.Volumes, f.Receivers = volumeapi.In(n.Store.View()), alert.In(n.Store.View())
 		st := n.Cluster.Raft.Stats()
 		f.Raft = &doctor.Raft{State: st.State, Leader: st.LeaderID, Applied: st.AppliedIndex, Last: st.LastIndex}
 		for _, s := range st.Servers {

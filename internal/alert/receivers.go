@@ -1,0 +1,177 @@
+package alert
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/mail"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+)
+
+// These are the operations of the cluster's API on receivers.
+
+const (
+	maxReceivers = 20
+	// maxText bounds each text of a receiver, and maxRecipients its addresses.
+	maxText, maxRecipients = 4096, 20
+)
+
+// Add stores a receiver, once it has accepted a test message. Without a name, it is called after its type.
+func Add(ctx context.Context, c *control.Control, r api.ReceiverRequest) (api.ReceiverSummary, error) {
+	spec := r.ReceiverSpec
+	spec.Name = cmp.Or(spec.Name, string(spec.Type))
+	if err := cmp.Or(validate(&spec), mayAdd(c.View(), spec.Name)); err != nil {
+		return api.ReceiverSummary{}, err
+	}
+	if !r.NoTest {
+		if err := test(ctx, c, spec); err != nil {
+			return api.ReceiverSummary{}, fmt.Errorf("%w; it is not added, unless you say --no-test", err)
+		}
+	}
+	added := &api.Receiver{Meta: api.Meta{ID: api.NewID()}, ReceiverSpec: spec}
+	return summary(added), c.Update(ctx, func(tx *store.Tx) error {
+		if err := mayAdd(&tx.View, spec.Name); err != nil {
+			return err
+		}
+		return tx.Put(api.Clone(added))
+	})
+}
+
+func mayAdd(v *store.View, name string) error {
+	if _, taken := v.Receivers.One(store.ByName, name); taken {
+		return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("receiver %s exists already: give this one another --name, or remove that first", name))
+	}
+	if n := control.Without(v, api.FeatureAlerts); n != nil {
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("node %s runs an older version of shoal, which sends no alerts: upgrade it first, or remove it if it is gone: shoal node rm %[1]s", control.NodeName(v, n.ID)))
+	}
+	if v.Receivers.Len() >= maxReceivers {
+		return control.Invalid("a swarm can have %d receivers: remove one first", maxReceivers)
+	}
+	return nil
+}
+
+// validate checks a receiver, and completes it. No error quotes its URL.
+func validate(r *api.ReceiverSpec) error {
+	types := []api.ReceiverType{api.ReceiverSlack, api.ReceiverMatrix, api.ReceiverNtfy, api.ReceiverEmail, api.ReceiverWebhook}
+	schemes := []string{"https", "http"}
+	if r.Type == api.ReceiverEmail {
+		schemes = []string{"smtp", "smtps"}
+	}
+	to, err := url.Parse(r.URL)
+	switch {
+	case !slices.Contains(types, r.Type):
+		return control.Invalid("type %q: must be %s", r.Type, api.OrList(types...))
+	case len(r.Name) > control.MaxNameLen:
+		return control.LongName(r.Name)
+	case !control.ServiceName.MatchString(r.Name):
+		return control.BadName(r.Name)
+	case len(r.To) > maxRecipients || slices.ContainsFunc(append([]string{r.URL, r.Secret, r.From, r.Title}, r.To...), func(s string) bool { return len(s) > maxText }):
+		return control.Invalid("a receiver can have %d recipients, and each of its texts %d bytes", maxRecipients, maxText)
+	case len(r.Title) > control.MaxNameLen:
+		return control.Invalid("--title: must be %d characters or fewer", control.MaxNameLen)
+	case err != nil || !slices.Contains(schemes, to.Scheme) || to.Hostname() == "":
+		return control.Invalid("the URL of a receiver of type %s must be %s://HOST... or %s://HOST...", r.Type, schemes[0], schemes[1])
+	case strings.ContainsAny(r.Secret, "\r\n"):
+		return control.Invalid("the secret has several lines: is it the right file?")
+	case r.Type == api.ReceiverEmail:
+		return validateMail(r, to)
+	case r.From != "" || len(r.To) > 0 && r.Type != api.ReceiverMatrix:
+		return control.Invalid("--from is for email, and --to for email and Matrix: the URL says where messages of type %s go", r.Type)
+	case r.Type == api.ReceiverSlack && r.Secret != "":
+		return control.Invalid("a webhook of Slack takes no secret: its URL is one")
+	case r.Type == api.ReceiverNtfy && strings.Trim(to.Path, "/") == "":
+		return control.Invalid("the URL lacks the topic, as in https://ntfy.sh/TOPIC")
+	case r.Type != api.ReceiverMatrix:
+	case len(r.To) != 1 || !strings.HasPrefix(r.To[0], "!"):
+		return control.Invalid("--to: Matrix needs the ID of one room, such as '!abc:example.org', which its settings show; an address with # is none")
+	case r.Secret == "":
+		return control.Invalid("Matrix needs the access token of a user in that room: give it with --secret-file")
+	}
+	return nil
+}
+
+func validateMail(r *api.ReceiverSpec, to *url.URL) error {
+	if password, given := to.User.Password(); given {
+		r.Secret, to.User = cmp.Or(r.Secret, password), url.User(to.User.Username())
+		r.URL = to.String()
+	}
+	user := to.User.Username()
+	if strings.Contains(user, "@") {
+		r.From = cmp.Or(r.From, user)
+	}
+	switch {
+	case len(r.To) == 0 || r.From == "":
+		return control.Invalid("email needs --to and --from")
+	case (user == "") != (r.Secret == ""):
+		return control.Invalid("to log in, the server needs both: a user, as in smtp://USER@HOST, and the password in --secret-file")
+	}
+	for _, text := range append([]string{r.From}, r.To...) {
+		if _, err := mail.ParseAddress(text); err != nil {
+			return control.Invalid("%q is no email address: write one such as ops@example.com, and --to once for each", text)
+		}
+	}
+	return nil
+}
+
+func test(ctx context.Context, c *control.Control, r api.ReceiverSpec) error {
+	if err := send(ctx, r, api.AlertMessage{ID: api.NewID(), At: c.Now().UTC(), Test: true}); err != nil {
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("receiver %s has not accepted a test message from the leader: %v", r.Name, err))
+	}
+	return nil
+}
+
+func find(v *store.View, name string) (*api.Receiver, error) {
+	if r, ok := v.Receivers.One(store.ByName, name); ok {
+		return r, nil
+	}
+	return nil, control.NotFound(api.KindReceiver, name)
+}
+
+// Test sends a receiver a message that says nothing else.
+func Test(ctx context.Context, c *control.Control, name string) error {
+	r, err := find(c.View(), name)
+	if err != nil {
+		return err
+	}
+	return test(ctx, c, r.ReceiverSpec)
+}
+
+// Remove removes a receiver, with the messages that wait for it.
+func Remove(ctx context.Context, c *control.Control, name string) error {
+	return c.Update(ctx, func(tx *store.Tx) error {
+		r, err := find(&tx.View, name)
+		if err != nil {
+			return err
+		}
+		return tx.Delete(api.KindReceiver, r.ID)
+	})
+}
+
+// List returns all receivers.
+func List(c *control.Control) []api.ReceiverSummary { return In(c.View()) }
+
+// In returns the receivers of a state, by name.
+func In(v *store.View) []api.ReceiverSummary {
+	all := []api.ReceiverSummary{}
+	for r := range v.Receivers.All() {
+		all = append(all, summary(r))
+	}
+	slices.SortFunc(all, func(a, b api.ReceiverSummary) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+func summary(r *api.Receiver) api.ReceiverSummary {
+	s := api.ReceiverSummary{Name: r.Name, Type: r.Type, To: r.To, Open: len(r.Open), Waiting: len(r.Queue), SentAt: r.SentAt, Problem: r.Problem}
+	if to, err := url.Parse(r.URL); err == nil {
+		s.Host = to.Host
+	}
+	return s
+}

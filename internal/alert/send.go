@@ -1,0 +1,129 @@
+package alert
+
+import (
+	"bytes"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"shoal/internal/api"
+	"shoal/internal/visible"
+)
+
+const (
+	// sendTimeout bounds the delivery of one message.
+	sendTimeout = 15 * time.Second
+	// maxNtfy is the size from which on ntfy makes an attachment of a message.
+	maxNtfy = 4096
+)
+
+// send delivers a message. Errors never have the receiver's URL, which may be its secret.
+func send(ctx context.Context, r api.ReceiverSpec, m api.AlertMessage) error {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	to, err := url.Parse(r.URL)
+	if err != nil {
+		return errors.New("its URL cannot be read")
+	}
+	if r.Type == api.ReceiverEmail {
+		err = sendMail(ctx, r, to, m)
+	} else {
+		err = post(ctx, r, to, m)
+	}
+	var withURL *url.Error
+	switch {
+	case err != nil && ctx.Err() != nil:
+		err = fmt.Errorf("no answer within %s", sendTimeout)
+	case errors.As(err, &withURL):
+		err = withURL.Err
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", to.Host, err)
+	}
+	return nil
+}
+
+// slackText keeps the text of others from becoming links and mentions.
+var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+
+// request returns the HTTP request that delivers a message.
+func request(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertMessage) (*http.Request, error) {
+	subject, text := wording(r.Title, m)
+	method, header := http.MethodPost, http.Header{"Content-Type": {"application/json"}, "User-Agent": {"shoal"}}
+	var body []byte
+	var err error
+	switch r.Type {
+	case api.ReceiverSlack:
+		body, err = json.Marshal(map[string]any{"text": slackText.Replace(subject + "\n" + text), "mrkdwn": false})
+	case api.ReceiverMatrix:
+		// The server ignores a transaction that it has seen. With m.mentions, no word of the text mentions anybody.
+		method, to = http.MethodPut, to.JoinPath("_matrix/client/v3/rooms", url.PathEscape(r.To[0]), "send/m.room.message", m.ID)
+		body, err = json.Marshal(map[string]any{"msgtype": "m.text", "body": subject + "\n" + text, "m.mentions": struct{}{}})
+	case api.ReceiverNtfy:
+		body = []byte(strings.ToValidUTF8(text[:min(len(text), maxNtfy-1)], ""))
+		header.Set("Content-Type", "text/plain; charset=utf-8")
+		header.Set("Title", mime.BEncoding.Encode("UTF-8", subject))
+		if len(m.Firing) > 0 {
+			header.Set("Priority", "high")
+		}
+	default:
+		body, err = json.Marshal(struct {
+			api.AlertMessage
+			Subject, Text string
+		}{m, subject, text})
+		header.Set("Idempotency-Key", m.ID)
+	}
+	switch {
+	case r.Secret == "":
+	case r.Type == api.ReceiverWebhook:
+		mac := hmac.New(sha256.New, []byte(r.Secret))
+		mac.Write(body)
+		header.Set("Shoal-Signature", "sha256="+hex.EncodeToString(mac.Sum(nil)))
+	default:
+		header.Set("Authorization", "Bearer "+r.Secret)
+	}
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, method, to.String(), bytes.NewReader(body))
+	if err == nil {
+		req.Header, req.Close = header, true
+	}
+	return req, err
+}
+
+func post(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertMessage) error {
+	req, err := request(ctx, r, to, m)
+	if err != nil {
+		return err
+	}
+	// After a redirect, the request would be a GET that succeeds, and delivers nothing.
+	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	answer, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode < http.StatusMultipleChoices {
+		return nil
+	}
+	if answer.StatusCode < http.StatusBadRequest {
+		return fmt.Errorf("%s: use the URL that it leads to", answer.Status)
+	}
+	said, _ := io.ReadAll(io.LimitReader(answer.Body, maxReason))
+	text := strings.Join(strings.Fields(strings.ToValidUTF8(string(said), "")), " ")
+	if text == "" || strings.HasPrefix(text, "<") || len(to.Path) > 1 && strings.Contains(text, to.Path) { // a page, or the URL again
+		return errors.New(answer.Status)
+	}
+	return fmt.Errorf("%s: %s", answer.Status, visible.Text(text))
+}
