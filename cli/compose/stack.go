@@ -18,7 +18,7 @@ import (
 const (
 	LabelNamespace = api.StackLabel
 	// LabelImage holds the image as the file names it, since the one in the spec is pinned to a digest.
-	LabelImage = "com.docker.stack.image"
+	LabelImage = api.StackImageLabel
 )
 
 // Stack holds the specs of all objects that a project needs in a cluster. They refer to other objects by name, as only

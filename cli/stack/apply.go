@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -11,6 +12,7 @@ import (
 	"shoal/cli/compose"
 	"shoal/cli/registry"
 	"shoal/cli/service"
+	"shoal/internal/api"
 	"shoal/service/autoscale"
 )
 
@@ -89,6 +91,11 @@ func (d *deployment) apply(ctx context.Context, svc compose.Service) (applied, e
 // image pins the image of an existing service. If the file still names the same image and the registry does not answer,
 // the current digest stays: an unreachable registry must never cause tasks to be replaced.
 func (d *deployment) image(ctx context.Context, spec *swarm.ServiceSpec, had swarm.ServiceSpec, auth string) (warnings []string) {
+	if followed, kept := api.KeepFollowed(*spec, had); kept {
+		keepImage(spec, had)
+		image, _, _ := strings.Cut(followed.TaskTemplate.ContainerSpec.Image, "@")
+		return []string{fmt.Sprintf("image %s stays: %s=%s has led there from %s in the file", image, api.FollowLabel, spec.Labels[api.FollowLabel], spec.Labels[compose.LabelImage])}
+	}
 	unchanged := sameImage(*spec, had)
 	if d.resolve == "always" || d.resolve == "changed" && !unchanged {
 		warnings = service.PinImage(ctx, d.CLI, &spec.TaskTemplate, auth)

@@ -26,6 +26,7 @@ const (
 	kindCrashLoop   = "crash-loop"
 	kindWaiting     = "waiting"
 	kindUpdate      = "update"
+	kindFollow      = "follow"
 	kindJob         = "job"
 	kindNode        = "node"
 	kindDisk        = "disk"
@@ -44,6 +45,8 @@ const (
 	nodeGrace = 30 * time.Second
 	waitGrace = 2 * time.Minute
 	copyGrace = 5 * time.Minute
+	// followGrace outlasts the outages and limits of registries.
+	followGrace = time.Hour
 	// A disk is full from diskFull percent on, and until it is below diskFine again.
 	diskFull, diskFine = 90, 85
 )
@@ -72,6 +75,9 @@ func conditions(f facts) (all []condition) {
 		if !s.Settings().Stopped {
 			all = append(all, f.ofTasks(s)...)
 			all = append(all, ofUpdate(s)...)
+		}
+		if name := s.Spec.Name; s.Followed != nil && s.Followed.Problem != "" {
+			all = append(all, condition{Alert: alert(kindFollow, name, "service "+name+" cannot follow its image", s.Followed.Problem, "explain "+name), grace: followGrace})
 		}
 	}
 	for n := range f.view.Nodes.All() {

@@ -292,6 +292,8 @@ type Service struct {
 	// CanaryBase is what the tasks of the present version were when this new version of it was made; nil
 	// for other services, and if an earlier release stored it.
 	CanaryBase *swarm.TaskSpec `json:",omitempty"`
+	// Followed is nil unless it follows its image, and there is something to remember.
+	Followed *Followed `json:",omitempty"`
 	// Homes are the sources of the mounts whose volumes get a home if they have none yet.
 	Homes []string `json:",omitempty"`
 }

@@ -48,6 +48,17 @@ var KnownSettings = []Setting{
 		read:    func(v string, s *Settings) (err error) { s.RevisionName, err = settingName(v); return err },
 	},
 	{
+		Label: FollowLabel, Value: "digest, or a range of versions such as v1.* or ^1.4",
+		Meaning: "the service is updated when its tag is rebuilt, or its registry has a later version in this range",
+		read:    readFollow,
+		Log:     LogValue, Older: "not update the service if it led",
+	},
+	{
+		Label: FollowEveryLabel, Value: "a duration of 10s or more, such as 1h",
+		Meaning: "how often the registry is asked; 5m by default",
+		read:    readFollowEvery,
+	},
+	{
 		Label: AutoscaleLabel, Value: "a range of replicas, such as 2-10",
 		Meaning: "the number of replicas follows the load, within this range; from 0, the service sleeps while nobody uses it",
 		Log:     LogValue,

@@ -18,9 +18,11 @@ func TestRequestsAreGuarded(t *testing.T) {
 		"service/fileapi/filegc.go":         "data that nothing needs any more",
 		"service/fileapi/files.go":          "chunks, which nobody sees before their secret exists",
 		"service/serviceapi/check.go":       "a cluster that exists only for a check",
+		"service/serviceapi/follow.go":      "why a service cannot follow its image",
+		"internal/alert/watch.go":           "the messages of receivers",
 	}
 	found := 0
-	for _, dir := range []string{"cluster/clusterapi", "network/networkapi", "service/admission", "service/fileapi", "service/serviceapi", "lb/routeapi", "internal/httpapi"} {
+	for _, dir := range []string{"cluster/clusterapi", "network/networkapi", "service/admission", "service/fileapi", "service/serviceapi", "service/volumeapi", "internal/alert", "lb/routeapi", "internal/httpapi"} {
 		files, err := filepath.Glob("../../" + dir + "/*.go")
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %d files, %v", dir, len(files), err)

@@ -113,6 +113,7 @@ func TestEveryLabel(t *testing.T) {
 		api.AllowFromLabel: "stack:monitoring", api.PreferLabel: "node.labels.zone",
 		api.PrivilegedLabel: "true", api.DevicesLabel: "/dev/fuse", api.GPUsLabel: "all", api.RuntimeLabel: "runsc",
 		api.SwapLabel: "512M", api.SwappinessLabel: "7", api.ReadyLabel: "start", api.HostIPLabel: "127.0.0.1", api.ProxyProtocolLabel: "v2",
+		"shoal.exclusive": "true", "shoal.exclusive.lease": "30s", api.FollowLabel: "digest", api.FollowEveryLabel: "1h",
 		api.ScheduleLabel: "@daily", "shoal.schedule.timezone": "Europe/Berlin", "shoal.schedule.overlap": "allow", "shoal.schedule.deadline": "2h",
 	}
 	for _, s := range api.KnownSettings {

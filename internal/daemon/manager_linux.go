@@ -20,6 +20,7 @@ import (
 	"shoal/internal/control"
 	"shoal/internal/doctor/collect"
 	"shoal/internal/httpapi"
+	"shoal/internal/policy/facts"
 	"shoal/network/networkapi"
 	"shoal/network/plugin"
 	"shoal/service/admission"
@@ -50,6 +51,7 @@ func (m *manager) lead(ctx context.Context) error {
 	return m.Lead(ctx, m.sessions.Run, m.service.Run, m.scaler.Run, m.volumes.Run, m.nodes.FollowUsage, m.hosts.Run, m.certs.Run, m.control.RecordRefused, m.keeper.Run, m.sender.Run,
 		operation(clusterapi.RotateRoot), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6),
 		func(ctx context.Context) error { return gossip.RotateKeys(ctx, m.store) },
+		func(ctx context.Context) error { return serviceapi.FollowImages(ctx, m.control, facts.New()) },
 		alert.Watcher{Control: m.control, Disks: m.nodes.FileSystems}.Run, m.addresses)
 }
 

@@ -97,7 +97,7 @@ func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []st
 	if s.Settings().Stopped {
 		notes = append(notes, fmt.Sprintf("the service is stopped: 'shoal service start %s' starts it", s.Spec.Name))
 	}
-	notes = slices.Concat(notes, misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s), absentClients(v, s), missingRuntime(v, s), silentPorts(v, s), volumeapi.Notes(v, s))
+	notes = slices.Concat(notes, misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s), absentClients(v, s), missingRuntime(v, s), silentPorts(v, s), volumeapi.Notes(v, s), followNotes(s))
 	if s.Schedule != nil && !s.Settings().Stopped {
 		notes = append(notes, scheduleNote(c, v, s))
 	}

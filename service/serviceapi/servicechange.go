@@ -1,6 +1,7 @@
 package serviceapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,7 @@ type change struct {
 	remove     bool
 	promotes   string          // the new version whose changes the service gets, instead of Spec
 	anyVersion bool            // Version does not matter
+	followed   *api.Followed   // set if the cluster makes it, for a newer image
 	ahead      *api.NewObjects // what is created before it, in a preview
 
 	answers outsideAnswers
@@ -197,6 +199,9 @@ func sent(c *control.Control, v *store.View, old *api.Service, ch *change) (swar
 	spec := ch.Spec
 	if old != nil {
 		spec = changedNetworks(old, spec)
+		if !wasRead(&spec) {
+			spec, _ = api.KeepFollowed(spec, old.Spec)
+		}
 	}
 	spec, err := keepScaled(c, spec, old, ch.RegistryAuth)
 	if err != nil {
@@ -272,6 +277,9 @@ func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change,
 	}
 	if s.Spec.Labels[api.AutoscaleLabel] == "" {
 		s.Scaled = nil
+	}
+	if s.Followed = cmp.Or(ch.followed, s.Followed); s.Spec.Labels[api.FollowLabel] == "" {
+		s.Followed = nil
 	}
 	s.CanaryBase = canaryBase(&tx.View, s, old)
 	if err := UpdateRevision(tx, s, ch.answers.images); err != nil {

@@ -88,19 +88,21 @@ func (r *Source) Signatures(ctx context.Context, image, digest string, logins []
 }
 
 // login calls ask with the first credentials that the registry accepts, and last without any.
-func (r *Source) login(ctx context.Context, repo name.Repository, logins []string, ask func(*session) error) error {
+func (r *Source) login(ctx context.Context, repo name.Repository, logins []string, ask func(*session) error) (err error) {
 	rt, err := r.transport(repo.RegistryStr())
 	if err != nil {
 		return err
 	}
 	defer rt.CloseIdleConnections()
+	way := &polite{RoundTripper: limited{rt}}
+	defer func() { err = way.mark(err) }()
 	var refused error
 	for _, auth := range append(authenticators(logins), authn.Anonymous) {
-		puller, err := remote.NewPuller(remote.WithContext(ctx), remote.WithAuth(auth), remote.WithTransport(limited{rt}), remote.WithRetryStatusCodes())
+		puller, err := remote.NewPuller(remote.WithContext(ctx), remote.WithAuth(auth), remote.WithTransport(way), remote.WithRetryStatusCodes())
 		if err != nil {
 			return err
 		}
-		err = ask(&session{Puller: puller, auth: auth, transport: limited{rt}})
+		err = ask(&session{Puller: puller, auth: auth, transport: way})
 		if !isRefused(err) {
 			return explain(ctx, repo, err)
 		}

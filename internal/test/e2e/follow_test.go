@@ -1,0 +1,38 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"shoal/internal/test/testbed"
+)
+
+// TestFollow: a push of a later version reaches the service, and deploying its file again does not take that back.
+func TestFollow(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 0)
+	m := bed.Host(0)
+	registry, err := bed.StartRegistry(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for tag, image := range map[string]string{"1.0.0": testbed.WebV1, "1.1.0": testbed.WebV2, "2.0.0": testbed.WebV1} {
+		if err := m.Push(t.Context(), image, registry+"/app:"+tag); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := stack{dir: t.TempDir(), m: m}
+	s.write(t, "stack.yml", `{services: {web: {image: "`+registry+`/app:1.0.0", deploy: {labels: {shoal.follow: "v1.*"}, update_config: {monitor: 300ms}}}}}`)
+	testbed.Must(t, m.Shoal("stack", "deploy", "--detach", "-c", s.dir+"/stack.yml", "shop"))
+	shown(t, func() testbed.Result {
+		return m.Shoal("service", "ps", "--format", "{{.Image}} {{.CurrentState}}", "shop_web")
+	}, "/app:1.1.0 Running")
+
+	before := mustLive(t, m, "shop_web")
+	contains(t, testbed.Must(t, m.Shoal("stack", "plan", "-c", s.dir+"/stack.yml", "shop")), "= service shop_web", "/app:1.1.0 stays")
+	testbed.Must(t, m.Docker("stack", "deploy", "-c", s.dir+"/stack.yml", "shop"))
+	if image := service(t, m, "shop_web").Spec.TaskTemplate.ContainerSpec.Image; !strings.Contains(image, "/app:1.1.0@sha256:") {
+		t.Errorf("after docker stack deploy: %s", image)
+	}
+	untouched(t, m, "shop_web", before)
+}

@@ -1,0 +1,269 @@
+package serviceapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"go.uber.org/zap"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/internal/notify"
+	"shoal/service/admission"
+	"shoal/service/specs"
+)
+
+const (
+	defaultFollowEvery = 5 * time.Minute
+	// followTick is how often the services are looked through for those that are due.
+	followTick = 5 * time.Second
+	// registryTimeout bounds the questions about one service.
+	registryTimeout = 30 * time.Second
+	// A registry that answers 429 is left alone for as long as it asks, within these bounds.
+	leastBusy, mostBusy = 15 * time.Minute, 24 * time.Hour
+	// maxSkipped is how many images that were rolled back a service remembers.
+	maxSkipped = 20
+)
+
+// Registries tell what is new. An error with a method RetryAfter says that one is asked too often.
+type Registries interface {
+	// Current returns the digest that an image's tag has now.
+	Current(ctx context.Context, image string, logins []string) (digest string, err error)
+	Tags(ctx context.Context, repository string, logins []string) ([]string, error)
+}
+
+// validateFollow refuses labels that could never lead to an update.
+func validateFollow(s *swarm.ServiceSpec) error {
+	rule, c := s.Labels[api.FollowLabel], s.TaskTemplate.ContainerSpec
+	if every, has := s.Labels[api.FollowEveryLabel]; has && rule == "" {
+		return control.Invalid("label %s=%s does nothing without %s", api.FollowEveryLabel, every, api.FollowLabel)
+	}
+	if rule == "" || c == nil {
+		return nil
+	}
+	image, _ := specs.CutRebuilt(c.Image)
+	_, tag := api.SplitImage(image)
+	versions, err := api.ParseVersionRange(rule)
+	switch t, isVersion := api.ParseVersionTag(tag); {
+	case tag == "":
+		return control.Invalid("label %s=%s: image %s has no tag to follow", api.FollowLabel, rule, image)
+	case err != nil: // the digest; validateSettings refuses all else
+	case !isVersion:
+		return control.Invalid("label %s=%s: tag %s is no version such as 1.4.2 or v1.4-alpine: begin with one, or follow the tag with %[1]s=digest", api.FollowLabel, rule, tag)
+	case !versions.Has(t):
+		return control.Invalid("label %s=%s: tag %s is not in this range: change one of them", api.FollowLabel, rule, tag)
+	}
+	return nil
+}
+
+// FollowImages updates services whose registry has a newer image. It runs while this manager leads.
+func FollowImages(ctx context.Context, c *control.Control, from Registries) error {
+	followers := map[string]*follower{} // by registry: one that hangs holds up no other
+	var looking sync.WaitGroup
+	defer looking.Wait()
+	for range notify.Every(ctx, followTick) {
+		byHost := map[string][]*api.Service{}
+		for s := range c.View().Services.All() {
+			if s.Spec.Labels[api.FollowLabel] != "" {
+				host := api.ImageHost(s.Spec.TaskTemplate.ContainerSpec.Image)
+				byHost[host] = append(byHost[host], s)
+			}
+		}
+		for host, services := range byHost {
+			f := cmp.Or(followers[host], &follower{c: c, from: from})
+			if followers[host] = f; f.busy.TryLock() {
+				looking.Go(func() {
+					defer f.busy.Unlock()
+					f.round(ctx, services)
+				})
+			}
+		}
+	}
+	return nil
+}
+
+// follower follows the images of one registry.
+type follower struct {
+	c    *control.Control
+	from Registries
+	busy sync.Mutex
+
+	notBefore time.Time
+	// answers are kept by their questions, so that services with the same image and credentials share them.
+	answers map[string]*registryAnswer
+	// looked has, by service ID, when each was last looked at, and with what image and rule.
+	looked map[string]look
+}
+
+type registryAnswer struct {
+	at     time.Time
+	values []string
+	err    error
+}
+
+type look struct {
+	at   time.Time
+	what string
+}
+
+func (f *follower) round(ctx context.Context, services []*api.Service) {
+	looked := make(map[string]look, len(services))
+	for _, s := range services {
+		every, err := time.ParseDuration(s.Spec.Labels[api.FollowEveryLabel])
+		if err != nil {
+			every = defaultFollowEvery
+		}
+		last, what := f.looked[s.ID], s.Spec.Labels[api.FollowLabel]+" "+s.Spec.TaskTemplate.ContainerSpec.Image
+		if looked[s.ID] = last; last.what == what && time.Since(last.at) < every || time.Now().Before(f.notBefore) || !mayFollow(f.c.View(), s) {
+			continue
+		}
+		// An answer from before a user's deployment could take that back.
+		fresh := time.Now().Add(-every + followTick)
+		if last.what != what && s.UpdatedAt.After(fresh) {
+			fresh = s.UpdatedAt
+		}
+		err = f.follow(ctx, s, fresh)
+		if !errors.Is(err, control.ErrOutOfSequence) && ctx.Err() == nil {
+			looked[s.ID] = look{time.Now(), what}
+			f.note(ctx, s, err)
+		}
+	}
+	f.looked = looked
+	for question, a := range f.answers {
+		if time.Since(a.at) > mostBusy {
+			delete(f.answers, question)
+		}
+	}
+}
+
+// mayFollow reports whether a service is free for an update: none is under way, and no new version is being tried.
+func mayFollow(v *store.View, s *api.Service) bool {
+	_, hasCanary := v.Services.One(store.ByCanary, s.Spec.Name)
+	u := s.UpdateStatus
+	return !hasCanary && s.Spec.Labels[api.CanaryOfLabel] == "" && !s.Settings().Stopped &&
+		(u == nil || u.State != swarm.UpdateStateUpdating && u.State != swarm.UpdateStateRollbackStarted)
+}
+
+// follow gives a service the newest image that it has not been rolled back from, with the rights of who asked for that.
+func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) error {
+	image, was := s.Spec.TaskTemplate.ContainerSpec.Image, cmp.Or(s.Followed, &api.Followed{})
+	skipped := was.Skipped
+	if was.Last != "" && !sameImage(was.Last, image) && !slices.Contains(skipped, was.Last) {
+		skipped = append(slices.Clone(skipped[max(0, len(skipped)+1-maxSkipped):]), was.Last)
+	}
+	next, err := f.newest(ctx, s, skipped, fresh)
+	if err != nil || next == "" {
+		return err
+	}
+	by, err := f.c.AsRequester(s)
+	if err == nil {
+		spec := specs.Copy(s.Spec)
+		spec.TaskTemplate.ContainerSpec.Image = next
+		err = changeService(ctx, by, &change{ref: s.ID, UpdateRequest: UpdateRequest{Version: s.Version, Spec: spec}, followed: &api.Followed{Last: next, Skipped: skipped}})
+	}
+	if err != nil {
+		return fmt.Errorf("update to %s: %w", specs.ImageName(next), err)
+	}
+	f.c.Log.Info("a service follows its image", zap.String("service", s.Spec.Name), zap.String("image", next))
+	return nil
+}
+
+// newest returns the image that a service should have, with its digest; "" if that is the present one.
+func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string, fresh time.Time) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
+	defer cancel()
+	image := s.Spec.TaskTemplate.ContainerSpec.Image
+	repository, tag := api.SplitImage(image)
+	logins, tags := admission.LoginsFor(f.c.View(), s, &s.Spec, "")(image), []string{tag}
+	if versions, err := api.ParseVersionRange(s.Spec.Labels[api.FollowLabel]); err == nil {
+		all, err := f.ask(repository, logins, fresh, func() ([]string, error) { return f.from.Tags(ctx, repository, logins) })
+		if err != nil {
+			return "", err
+		}
+		tags = versions.Newer(tag, all)
+	}
+	for _, tag := range tags {
+		name := repository + ":" + tag
+		digest, err := f.ask(name, logins, fresh, func() ([]string, error) {
+			digest, err := f.from.Current(ctx, name, logins)
+			return []string{digest}, err
+		})
+		if err != nil {
+			return "", fmt.Errorf("%s: %w", name, err)
+		}
+		if next := name + "@" + digest[0]; !sameImage(next, image) && !slices.Contains(skipped, next) {
+			return next, nil
+		}
+	}
+	return "", nil
+}
+
+// sameImage reports whether two references have the same name and digest, however they are written.
+func sameImage(a, b string) bool {
+	_, digestA, _ := strings.Cut(a, "@")
+	_, digestB, _ := strings.Cut(b, "@")
+	return digestA == digestB && specs.ImageName(a) == specs.ImageName(b)
+}
+
+// ask returns the registry's answer about something, unless there is one from fresh on.
+func (f *follower) ask(about string, logins []string, fresh time.Time, request func() ([]string, error)) ([]string, error) {
+	question := about + " " + strings.Join(logins, " ")
+	if a := f.answers[question]; a != nil && !a.at.Before(fresh) {
+		return a.values, a.err
+	}
+	a := &registryAnswer{at: time.Now()}
+	a.values, a.err = request()
+	if busy := interface{ RetryAfter() time.Duration }(nil); errors.As(a.err, &busy) {
+		f.notBefore = time.Now().Add(min(max(busy.RetryAfter(), leastBusy), mostBusy))
+		a.err = fmt.Errorf("%w; it is left alone until %s", a.err, f.notBefore.UTC().Format("15:04 MST"))
+	}
+	if f.answers == nil {
+		f.answers = map[string]*registryAnswer{}
+	}
+	f.answers[question] = a
+	return a.values, a.err
+}
+
+// note stores why a service cannot follow its image, or that it can again.
+func (f *follower) note(ctx context.Context, s *api.Service, failure error) {
+	problem := ""
+	if failure != nil {
+		problem = failure.Error()
+	}
+	err := f.c.Store.Update(ctx, func(tx *store.Tx) error {
+		now, ok := tx.Services.Get(s.ID)
+		if !ok || cmp.Or(now.Followed, &api.Followed{}).Problem == problem {
+			return nil
+		}
+		now = api.Clone(now)
+		now.Followed = api.Clone(cmp.Or(now.Followed, &api.Followed{}))
+		now.Followed.Problem = problem
+		return tx.Put(now)
+	})
+	if err := errors.Join(failure, err); err != nil {
+		f.c.Log.Warn("cannot follow a service's image", zap.String("service", s.Spec.Name), zap.Error(err))
+	}
+}
+
+// followNotes says what keeps a service from the newest image.
+func followNotes(s *api.Service) (notes []string) {
+	f := s.Followed
+	if f == nil {
+		return nil
+	}
+	if f.Problem != "" {
+		notes = append(notes, "it cannot follow its image: "+f.Problem)
+	}
+	if f.Last != "" && !sameImage(f.Last, s.Spec.TaskTemplate.ContainerSpec.Image) {
+		notes = append(notes, fmt.Sprintf("it does not go to %s again by itself, as that was rolled back or replaced", f.Last))
+	}
+	return notes
+}

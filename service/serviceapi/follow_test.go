@@ -1,0 +1,195 @@
+package serviceapi_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/clusterapi"
+	"shoal/internal/api"
+	"shoal/internal/control/controltest"
+	"shoal/service/serviceapi"
+)
+
+// registry has tags of the repository app, whose digests are one letter 64 times.
+type registry struct {
+	*controltest.World
+	depose func()
+
+	mu    sync.Mutex
+	tags  map[string]string
+	err   error
+	asked int
+}
+
+type tooOften struct{ error }
+
+func (tooOften) RetryAfter() time.Duration { return 2 * time.Hour }
+
+func digestOf(letter string) string { return "sha256:" + strings.Repeat(letter, 64) }
+
+func (r *registry) Current(_ context.Context, image string, _ []string) (string, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.asked++
+	return digestOf(r.tags[strings.TrimPrefix(image, "app:")]), r.err
+}
+
+func (r *registry) Tags(context.Context, string, []string) (tags []string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.asked++
+	for tag := range r.tags {
+		tags = append(tags, tag)
+	}
+	return tags, r.err
+}
+
+func (r *registry) push(tag, letter string) { r.set(func() { r.tags[tag] = letter }) }
+
+func (r *registry) set(change func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change()
+}
+
+func (r *registry) lead() {
+	ctx, cancel := context.WithCancel(r.T.Context())
+	var done sync.WaitGroup
+	done.Go(func() { _ = serviceapi.FollowImages(ctx, r.Control, r) })
+	r.depose = func() { cancel(); done.Wait() }
+}
+
+// after waits, and then compares a service's image.
+func (r *registry) after(wait time.Duration, id, tag, letter string) {
+	r.T.Helper()
+	time.Sleep(wait)
+	synctest.Wait()
+	if s := r.Service(id); s.Spec.TaskTemplate.ContainerSpec.Image != "app:"+tag+"@"+digestOf(letter) {
+		r.T.Fatalf("image %s, want %s of %s; %+v", s.Spec.TaskTemplate.ContainerSpec.Image, tag, letter, s.Followed)
+	}
+}
+
+// rollBack has a user return to the previous image.
+func (r *registry) rollBack(id string) {
+	r.T.Helper()
+	if err := serviceapi.Update(r.T.Context(), r.Control, id, serviceapi.UpdateRequest{Version: r.Service(id).Version, Rollback: true}); err != nil {
+		r.T.Fatal(err)
+	}
+	s := api.Clone(r.Service(id))
+	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
+	r.Put(s)
+}
+
+func withRegistry(t *testing.T, test func(*registry)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &registry{World: controltest.New(t), tags: map[string]string{"1.4.2": "a"}}
+		r.Upgraded("node1", true)
+		r.lead()
+		defer func() { r.depose() }()
+		test(r)
+	})
+}
+
+// following returns a spec as stack deploy sends it.
+func following(name, rule string) swarm.ServiceSpec {
+	return controltest.Spec(name, controltest.Image("app:1.4.2@"+digestOf("a")), controltest.InStack("shop", api.FollowLabel, rule, api.StackImageLabel, "app:1.4.2"))
+}
+
+func TestFollowDigest(t *testing.T) {
+	withRegistry(t, func(r *registry) {
+		id, other := r.Create(following("shop_a", "digest")).ID, r.Create(following("shop_b", "digest")).ID
+		version := r.Service(id).Version
+		if r.after(time.Hour-time.Minute, id, "1.4.2", "a"); r.asked != 12 || r.Service(id).Version != version {
+			t.Errorf("two services have asked %d times in an hour, and one has gone from version %d to %d", r.asked, version, r.Service(id).Version)
+		}
+		r.push("1.4.2", "b")
+		r.after(6*time.Minute, other, "1.4.2", "b")
+		r.rollBack(id)
+		r.depose()
+		r.lead()
+		r.after(time.Hour, id, "1.4.2", "a")
+		r.push("1.4.2", "c")
+		r.after(6*time.Minute, id, "1.4.2", "c")
+		r.push("1.4.2", "b") // the tag moves back
+		r.after(6*time.Minute, other, "1.4.2", "b")
+		r.after(time.Hour, id, "1.4.2", "c")
+	})
+}
+
+func TestFollowRange(t *testing.T) {
+	withRegistry(t, func(r *registry) {
+		id := r.Create(following("shop_a", "^1.4")).ID
+		r.push("1.4.3", "b")
+		r.push("1.5.0", "c")
+		r.push("2.0.0", "d")
+		r.after(time.Minute, id, "1.5.0", "c")
+		r.rollBack(id)
+		r.after(time.Hour, id, "1.4.3", "b")
+
+		// The file is deployed again, and then with another image.
+		deploy := func(spec swarm.ServiceSpec) {
+			if err := serviceapi.Update(t.Context(), r.Control, id, serviceapi.UpdateRequest{Version: r.Service(id).Version, Spec: spec}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		revision := r.Service(id).Revision
+		deploy(following("shop_a", "^1.4"))
+		if r.after(time.Hour, id, "1.4.3", "b"); r.Service(id).Revision != revision {
+			t.Error("the same file has replaced the tasks")
+		}
+		deploy(following("shop_a", "1.4.2"))
+		r.after(time.Hour, id, "1.4.2", "a")
+	})
+}
+
+// TestFollowProblems: they are shown, a registry that asks for it is left alone, and a removed token updates nothing.
+func TestFollowProblems(t *testing.T) {
+	withRegistry(t, func(r *registry) {
+		id := controltest.MustCreate(t, r.WithToken(api.TokenRequest{Role: "deploy", Stacks: []string{"shop"}}), following("shop_a", "digest"))
+		explained := func(want string) {
+			t.Helper()
+			if e, err := serviceapi.Explain(r.Control, id); err != nil || !strings.Contains(strings.Join(e.Notes, "\n"), want) {
+				t.Errorf("want %q: %q, %v", want, e.Notes, err)
+			}
+		}
+		r.set(func() { r.err = tooOften{errors.New("429")} })
+		if r.after(110*time.Minute, id, "1.4.2", "a"); r.asked != 1 {
+			t.Errorf("asked %d times", r.asked)
+		}
+		explained("it cannot follow its image: app:1.4.2: 429; it is left alone until")
+		r.set(func() { r.err, r.tags["1.4.2"] = nil, "b" })
+		if r.after(15*time.Minute, id, "1.4.2", "b"); r.Service(id).Followed.Problem != "" {
+			t.Errorf("%+v", r.Service(id).Followed)
+		}
+		if err := clusterapi.RemoveToken(t.Context(), r.Control, r.Service(id).Requester.Name); err != nil {
+			t.Fatal(err)
+		}
+		r.push("1.4.2", "c")
+		r.after(time.Hour, id, "1.4.2", "b")
+		explained("was removed: ask an administrator")
+	})
+}
+
+func TestFollowRefused(t *testing.T) {
+	w := controltest.New(t)
+	w.Upgraded("node1", true)
+	for want, c := range map[string][3]string{
+		"must be digest, or a range": {"app:1", api.FollowLabel, "latest"},
+		"tag latest is no version":   {"app", api.FollowLabel, "v1.*"},
+		"tag 2.0 is not in this":     {"app:2.0", api.FollowLabel, "v1.*"},
+		"has no tag to follow":       {"app@" + digestOf("a"), api.FollowLabel, "digest"},
+		"does nothing without":       {"app", api.FollowEveryLabel, "1h"},
+		"must be a duration":         {"app", api.FollowEveryLabel, "5"},
+	} {
+		_, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("web", controltest.Image(c[0]), controltest.InStack("shop", c[1], c[2])), "")
+		controltest.WantError(t, err, errdefs.IsInvalidArgument, want)
+	}
+}
