@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"shoal/internal/api"
@@ -19,7 +20,11 @@ const (
 	ByNetwork = "network" // tasks, container attachments: by attached network
 	ByStack   = "stack"   // services
 	ByCanary  = "canary"  // services: by the name of the one that they are a new version of
+	ByVolume  = "volume"  // services: by the named volumes of their first slot, and by AnyVolume
 )
+
+// AnyVolume is the key of all services that mount a named volume. No volume has this name.
+const AnyVolume = "*"
 
 // View is the whole state at one time. It never changes, and costs only the memory
 // of what was replaced since.
@@ -119,6 +124,7 @@ func newView() *View {
 			Index[*api.Service]{Name: ByPort, Unique: true, Keys: ingressPorts},
 			Index[*api.Service]{Name: ByHost, Keys: hostPorts},
 			Index[*api.Service]{Name: ByStack, Keys: func(s *api.Service) []string { return one(s.Spec.Labels[api.StackLabel]) }},
+			Index[*api.Service]{Name: ByVolume, Keys: volumeNames},
 			Index[*api.Service]{Name: ByCanary, Keys: func(s *api.Service) []string { return one(s.Spec.Labels[api.CanaryOfLabel]) }}),
 		Revisions: newTable(api.KindRevision,
 			Index[*api.Revision]{Name: ByService, Keys: func(r *api.Revision) []string { return one(r.ServiceID) }}),
@@ -171,6 +177,14 @@ func publishedPorts(s *api.Service, host bool) []string {
 		}
 	}
 	return keys
+}
+
+func volumeNames(s *api.Service) (keys []string) {
+	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+		keys = append(keys, AnyVolume, m.Name)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
 func taskNetworks(t *api.Task) []string {
