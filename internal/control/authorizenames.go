@@ -177,6 +177,9 @@ func (c *Control) knownStacks(v *store.View) map[string]string {
 	for n := range v.Networks.All() {
 		add(n.Spec.Labels[api.StackLabel])
 	}
+	for vol := range v.Volumes.All() {
+		add(vol.Labels[api.StackLabel])
+	}
 	for q := range v.Quotas.All() {
 		add(q.Stack)
 	}

@@ -166,6 +166,9 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 		if err != nil {
 			return nil, err
 		}
+		if u.Operation != nil { // else tasks would run on a home where no data has arrived
+			volumes.Group{u}.Fail("a restore took its place", c.Now().UTC())
+		}
 		u.Edit().State = api.VolumeReady
 		op := api.VolumeOperation{ID: started.ID, Kind: api.OperationRestore, From: u.Home, To: to, Limit: r.Limit, Backup: plan, Source: source, Snapshot: r.Snapshot}
 		volumes.Group{u}.Begin(op, c.Now())

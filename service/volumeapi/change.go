@@ -32,7 +32,7 @@ func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use
 	if _, visible := v.Volumes.One(store.ByName, name); visible && survey.Volume(name) != nil {
 		return survey.Volume(name), nil
 	}
-	for svc := range v.Services.All() {
+	for svc := range v.Services.By(store.ByVolume, name) {
 		for _, m := range api.VolumeMounts(svc.ID, &svc.Spec, 1) {
 			switch {
 			case m.Name != name:
@@ -72,7 +72,7 @@ func findOrAdd(v *store.View, survey *volumes.Survey, name string) (*volumes.Use
 	if !validName.MatchString(name) {
 		return nil, control.Invalid("volume name %q: must be 2 to 200 letters, digits, dots, dashes or underscores, and begin with a letter or digit", name)
 	}
-	return survey.Add(name), mayGetHome(v, name, "")
+	return survey.Add(name), mayGetHome(v, name, nil)
 }
 
 // findNode returns a node that can work with volumes now.

@@ -62,22 +62,22 @@ func mayHaveHome(v *store.View, s *api.Service, m api.VolumeMount) error {
 	if _, has := v.Volumes.One(store.ByName, m.Name); has {
 		return nil
 	}
-	return mayGetHome(v, m.Name, s.ID)
+	return mayGetHome(v, m.Name, s)
 }
 
-// mayGetHome returns why a volume that has no home cannot get one. The service with this ID asks for it.
-func mayGetHome(v *store.View, name, serviceID string) error {
+// mayGetHome returns why a volume that has no home cannot get one. s asks for it; nil if a user does.
+func mayGetHome(v *store.View, name string, s *api.Service) error {
 	if n := control.WithoutVolumes(v); n != nil {
 		return refuse("volume %s cannot have a home while node %s runs an older version of shoal: upgrade it first, or remove it if it is gone: shoal node rm %[2]s", name, control.NodeName(v, n.ID))
 	}
-	for other := range v.Services.All() {
-		if other.ID == serviceID || !spreads(&other.Spec) {
+	for other := range v.Services.By(store.ByVolume, name) {
+		if s != nil && other.ID == s.ID || !spreads(&other.Spec) {
 			continue
 		}
 		if slices.ContainsFunc(api.VolumeMounts(other.ID, &other.Spec, 1), func(m api.VolumeMount) bool {
 			return m.Name == name && !m.PerSlot && m.Follows() && !slices.Contains(other.Homes, m.Source)
 		}) {
-			return refuse("volume %s cannot have a home: the replicas of service %s each use the one of their node; give the volume another name in one of them, or the label %s=true in that service first", name, other.Spec.Name, api.HomeLabel)
+			return refuse("volume %s cannot have a home: the replicas of %s each use the one of their node; give the volume another name in one of them, or the label %s=true in that service first", name, serviceName(other, s), api.HomeLabel)
 		}
 	}
 	return nil
@@ -115,18 +115,23 @@ func Notes(v *store.View, s *api.Service) (out []string) {
 }
 
 func otherWriters(v *store.View, s *api.Service, name string) (names []string) {
-	for other := range v.Services.All() {
+	for other := range v.Services.By(store.ByVolume, name) {
 		writes := func(m api.VolumeMount) bool { return m.Name == name && !m.ReadOnly && m.Follows() }
 		if other.ID != s.ID && slices.ContainsFunc(api.VolumeMounts(other.ID, &other.Spec, 1), writes) {
-			if other.Spec.Labels[api.StackLabel] == s.Spec.Labels[api.StackLabel] {
-				names = append(names, "service "+other.Spec.Name)
-			} else {
-				names = append(names, "a service of another stack") // which the caller may not be allowed to see
-			}
+			names = append(names, serviceName(other, s))
 		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// serviceName names a service to the author of another one, who may not be allowed to see other stacks.
+// Without that other one, the caller may see all.
+func serviceName(s, to *api.Service) string {
+	if to != nil && s.Spec.Labels[api.StackLabel] != to.Spec.Labels[api.StackLabel] {
+		return "a service of another stack"
+	}
+	return "service " + s.Spec.Name
 }
 
 // refuse returns the error for a request that the state of the cluster does not allow.

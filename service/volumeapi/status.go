@@ -34,7 +34,7 @@ func List(ctx context.Context, c *control.Control, measure bool) []api.VolumeSta
 	if measure {
 		measured(ctx, c, out)
 	}
-	out = append(out, perNode(v, survey)...)
+	out = append(out, perNode(v, c.View(), survey)...)
 	slices.SortFunc(out, func(a, b api.VolumeStatus) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
@@ -133,12 +133,12 @@ var doing = map[api.OperationKind]string{
 	api.OperationMove: "moving", api.OperationFailover: "failing over", api.OperationBackup: "backing up", api.OperationRestore: "restoring",
 }
 
-// perNode returns the named volumes of services that have no home.
-func perNode(v *store.View, survey *volumes.Survey) []api.VolumeStatus {
+// perNode returns the named volumes of services in v that have no home. all also has those that the caller may not see.
+func perNode(v, all *store.View, survey *volumes.Survey) []api.VolumeStatus {
 	found := map[string]api.VolumeStatus{}
-	for svc := range v.Services.All() {
+	for svc := range v.Services.By(store.ByVolume, store.AnyVolume) {
 		for _, m := range api.VolumeMounts(svc.ID, &svc.Spec, 1) {
-			if survey.Volume(m.Name) != nil || slices.Contains(svc.Homes, m.Source) {
+			if _, stored := all.Volumes.One(store.ByName, m.Name); stored || survey.Volume(m.Name) != nil || slices.Contains(svc.Homes, m.Source) {
 				continue
 			}
 			s := api.VolumeStatus{Name: m.Source, Stack: m.Labels[api.StackLabel], Labels: m.Labels, PerNode: true, State: "per node", WantedCopies: 1}
