@@ -119,7 +119,16 @@ func (p *planner) withData(t *task) bool {
 	if pin.prepare && t.Iteration != nil && t.DesiredState == swarm.TaskStateRunning {
 		return true
 	}
-	return (pin.nodeID == "" || pin.nodeID == t.NodeID) && (!pin.hold || t.DesiredState != swarm.TaskStateRunning)
+	return (pin.nodeID == "" || pin.nodeID == t.NodeID) && (!pin.hold || t.DesiredState != swarm.TaskStateRunning) && !pin.preparedInVain(t.Task)
+}
+
+// preparedInVain reports whether a task got ready for data that does not arrive any more. Its node has not
+// checked that it has the volume, and it would tell of data that it does not have.
+func (p pin) preparedInVain(t *api.Task) bool {
+	return t.DesiredState == swarm.TaskStateReady && slices.ContainsFunc(p.volumes, func(vol *api.Volume) bool {
+		failed := vol.Outcome != nil && vol.Outcome.Failed && (vol.Operation == nil || vol.Operation.Phase == api.PhaseCopying)
+		return failed && slices.ContainsFunc(t.Volumes, func(v api.TaskVolume) bool { return v.Name == vol.Name && v.Arriving })
+	})
 }
 
 // mayOutlast reports whether a task that has to leave its node may run until its replacement does. One
@@ -197,6 +206,7 @@ func (p *planner) volumesOf(s *slot) (out []*api.Volume) {
 func (t *leaderState) applyVolume(v *store.View, d store.Dirty) {
 	old, _ := d.Old.(*api.Volume)
 	now, _ := v.Volumes.Get(d.ID)
+	t.free(now == nil) // a service may wait for it without being listed
 	for _, id := range slices.Concat(cmp.Or(old, &api.Volume{}).Services, cmp.Or(now, &api.Volume{}).Services) {
 		t.dirty[id] = true
 		delete(t.slots, id)

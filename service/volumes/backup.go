@@ -11,6 +11,9 @@ import (
 // backupRetry is the longest wait after a scheduled backup that failed.
 const backupRetry = 15 * time.Minute
 
+// noSnapshot is for an answer that no node should give, and that must not crash each leader in turn.
+const noSnapshot = "the node did not name the backup: look into its log"
+
 // backUp begins the backups that a volume's plan asks for, and has its home make them.
 func (p *planner) backUp(u *Use) {
 	if u.Operation == nil {
@@ -30,6 +33,8 @@ func (p *planner) backUp(u *Use) {
 	case !done:
 	case r.err != nil:
 		Group{u}.Fail(r.err.Error(), p.now)
+	case len(r.Snapshots) == 0:
+		Group{u}.Fail(noSnapshot, p.now)
 	default:
 		p.backedUp(u, op, r)
 	}
@@ -76,6 +81,8 @@ func (p *planner) download(u *Use, op *api.VolumeOperation) {
 	case !done:
 	case r.err != nil:
 		Group{u}.Fail(r.err.Error(), p.now)
+	case len(r.Snapshots) == 0:
+		Group{u}.Fail(noSnapshot, p.now)
 	default:
 		next, from := api.Clone(op), r.Snapshots[0]
 		next.Backup, next.Notice = nil, fmt.Sprintf("backup %s of %s", from.ID, from.At.UTC().Format(timeFormat))

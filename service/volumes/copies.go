@@ -33,7 +33,9 @@ func (p *planner) copies(g Group) {
 		// A copy goes only when it is not needed: while the home is down, it may be the last.
 		for i, c := range u.Copies {
 			spare := c.At.IsZero() || c.NodeID == u.Home || complete && p.Up(u.Home)
-			if !c.Unwanted && !slices.Contains(keep, c.NodeID) && spare {
+			// Those of a former home come one by one, and are judged when all are there.
+			coming := slices.ContainsFunc(g, func(o *Use) bool { return o.isFormer(c.NodeID) }) && !c.At.IsZero() && s.Copies > 1
+			if !c.Unwanted && !slices.Contains(keep, c.NodeID) && spare && !coming {
 				u.Edit().Copies[i].Unwanted = true
 			}
 		}
@@ -58,6 +60,9 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 			}
 		}
 	}
+	if want == 0 {
+		return nil, has
+	}
 	slices.SortStableFunc(has, func(a, b string) int { return g.CopiedAt(b).Compare(g.CopiedAt(a)) })
 	suitable := p.suitable(g)
 	for _, id := range has {
@@ -70,6 +75,7 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 		for _, n := range p.Candidates(g) {
 			if len(keep) < want && !slices.Contains(keep, n.ID) {
 				keep = append(keep, n.ID)
+				p.load[n.ID] += len(g)
 			}
 		}
 	}
@@ -84,8 +90,7 @@ func (u *Use) justMoved() bool {
 // mayCopyTo reports whether a node's copy may be written: nothing is left to tidy there.
 func (u *Use) mayCopyTo(nodeID string) bool {
 	c, has := u.CopyOn(nodeID)
-	return has && !c.Unwanted && u.Created &&
-		!slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == "" })
+	return has && !c.Unwanted && u.Created && !u.isFormer(nodeID)
 }
 
 // PermitCopy returns an error unless a node may write the copy of a volume on another one: only its home
@@ -196,7 +201,7 @@ func (s *Survey) BestCopy(g Group) (nodeID string) {
 	suitable, fits := s.suitable(g), false
 	for _, c := range g[0].Copies {
 		at := g.CopiedAt(c.NodeID)
-		if at.IsZero() || !s.Up(c.NodeID) {
+		if at.IsZero() || !s.Up(c.NodeID) || c.NodeID == g[0].Home {
 			continue
 		}
 		n := s.node(c.NodeID)
@@ -216,6 +221,7 @@ func (s *Survey) FailOver(g Group, nodeID, id string, now time.Time) {
 	}
 	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
 	for _, u := range g {
+		u.abandonArrival()
 		u.Edit().Operation = &api.VolumeOperation{ID: id, Kind: api.OperationFailover, From: from, To: nodeID, Notice: notice}
 		u.arrive(now, until)
 	}

@@ -63,14 +63,12 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts) {
 // SetHome makes what a node has the data of a volume, as a user says. The old home sets its own aside.
 func (u *Use) SetHome(nodeID string, facts api.VolumeFacts, now time.Time) {
 	if u.Operation != nil {
+		u.abandonArrival()
 		u.end("another home was chosen", true, now)
 	}
+	u.changeHome(nodeID, now, false)
 	v := u.Edit()
-	if v.Home != "" && v.Home != nodeID {
-		v.Former = append(v.Former, api.FormerHome{NodeID: v.Home, Until: now.UTC()})
-	}
-	v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == "" })
-	v.State, v.Problem, v.Home, v.Created = api.VolumeReady, "", nodeID, facts.Exists
+	v.State, v.Problem, v.Created = api.VolumeReady, "", facts.Exists
 	v.Fresh, v.Notice, v.Bytes = false, "", 0
 	if u.stored == nil {
 		v.Labels = facts.Labels
@@ -89,7 +87,7 @@ func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		if f := facts[id]; f.Driver != "" {
 			return location{Driver: f.Driver}
-		} else if f.HasData && !slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == id && h.Aside == "" }) {
+		} else if f.HasData && !u.isFormer(id) {
 			with = append(with, id)
 		}
 	}
@@ -112,6 +110,9 @@ func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
 	}
 	switch len(with) {
 	case 0:
+		if i := slices.IndexFunc(u.Tasks, placed); i >= 0 { // it is about to run, and only placing a task chooses a home
+			return location{Home: u.Tasks[i].NodeID}
+		}
 		return location{}
 	case 1:
 		return location{Home: with[0], Created: true}
@@ -154,13 +155,32 @@ func (u *Use) hasCopy() bool {
 	return slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return !c.At.IsZero() && !c.Unwanted })
 }
 
+// confirm asks the home whether it has the volume, after a task that ended before it was seen running.
+func (p *planner) confirm(u *Use) {
+	if u.Created || u.Operation != nil || !p.Up(u.Home) {
+		return
+	}
+	var last *api.Task
+	for _, t := range u.Tasks {
+		if c := t.Status.ContainerStatus; t.NodeID == u.Home && ended(t) && c != nil && c.ContainerID != "" && (last == nil || t.CreatedAt.After(last.CreatedAt)) {
+			last = t
+		}
+	}
+	if last == nil {
+		return
+	}
+	if facts, _ := p.ask(u.Home, u.Name, lookAgain, "confirm", last.ID); facts[u.Home].HasData {
+		u.Edit().Created = true
+	}
+}
+
 // release lets go of a home that has no data: a service that cannot run there need not wait for it, and a
 // volume without services need not be listed.
 func (p *planner) release(u *Use) {
 	if u.Operation != nil || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.NodeID != "" && !ended(t) }) {
 		return
 	}
-	waiting := slices.IndexFunc(u.Tasks, func(t *api.Task) bool { return !ended(t) && t.Status.Err != "" && t.Failures == 0 })
+	waiting := slices.IndexFunc(u.Tasks, func(t *api.Task) bool { return !ended(t) && t.Status.Err != "" && !t.NotBefore.After(t.UpdatedAt) })
 	forgettable := len(u.Users) == 0 && len(u.Copies)+len(u.Former) == 0 && u.Backup == nil
 	switch {
 	case u.Home == "":

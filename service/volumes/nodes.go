@@ -68,11 +68,13 @@ func (s *Survey) suitable(g Group) func(*api.Node) bool {
 // Candidates returns the active nodes other than a group's home, the best for its data first: those where its
 // services may run, then those with a copy of it, then those with the data of the fewest volumes.
 func (s *Survey) Candidates(g Group) []*api.Node {
-	load := map[string]int{}
-	for _, u := range s.Volumes {
-		load[u.Home]++
-		for _, c := range u.Copies {
-			load[c.NodeID]++
+	if s.load == nil {
+		s.load = map[string]int{}
+		for _, u := range s.Volumes {
+			s.load[u.Home]++
+			for _, c := range u.Copies {
+				s.load[c.NodeID]++
+			}
 		}
 	}
 	var nodes []*api.Node
@@ -90,7 +92,7 @@ func (s *Survey) Candidates(g Group) []*api.Node {
 		}
 	}
 	slices.SortStableFunc(nodes, func(a, b *api.Node) int {
-		return cmp.Or(cmp.Compare(penalty[a.ID], penalty[b.ID]), cmp.Compare(load[a.ID], load[b.ID]))
+		return cmp.Or(cmp.Compare(penalty[a.ID], penalty[b.ID]), cmp.Compare(s.load[a.ID], s.load[b.ID]))
 	})
 	return nodes
 }

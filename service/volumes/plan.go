@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/store"
 	"shoal/internal/api"
 )
@@ -105,9 +107,13 @@ func (p *planner) maintain(g Group) {
 		switch state {
 		case api.VolumeLocating:
 			p.locate(u)
+			if len(u.Users) == 0 && u.Home == "" {
+				p.release(u)
+			}
 		case api.VolumeRemoving:
 			p.remove(u)
 		default:
+			p.confirm(u)
 			p.backUp(u)
 			p.release(u)
 		}
@@ -135,7 +141,15 @@ func (u *Use) Follow() {
 	if u.State != api.VolumeReady || u.Operation != nil && u.Operation.Kind != api.OperationBackup {
 		return
 	}
+	if u.Home == "" && slices.ContainsFunc(u.Tasks, placed) { // while the volume got its record, or lost its home
+		u.Edit().State = api.VolumeLocating
+		return
+	}
 	for _, t := range u.Tasks {
+		// A short job is never seen running.
+		if u.Fresh && t.NodeID == u.Home && t.Status.State == swarm.TaskStateComplete && u.Outcome != nil && t.Status.Timestamp.After(u.Outcome.At) {
+			u.Edit().Fresh = false
+		}
 		if t.NodeID != u.Home || !atWork(t, u.Home) || t.Status.ContainerStatus == nil || t.Status.ContainerStatus.PID == 0 {
 			continue
 		}

@@ -22,6 +22,8 @@ const (
 	shortPatience = 10 * time.Second
 	// prepareTimeout bounds how long the next home may take to get the images, and jobs to end.
 	prepareTimeout = 15 * time.Minute
+	// stopTimeout bounds how long a failover waits for tasks on the old home: that may be too broken to stop them.
+	stopTimeout = time.Minute
 )
 
 // relocate takes the next step of an operation that gives volumes another home, or other data.
@@ -100,6 +102,8 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 		case t.NodeID == op.From:
 			old[k] = t
 		case t.NodeID == "" && t.Failures > 0: // in its backoff
+		case t.NodeID == "" && t.Status.Err != "" && !strings.HasPrefix(t.Status.Err, scheduler.NoSuitableNode):
+			// It waits for another volume, which cannot move before this one has.
 		case t.Status.State == ready:
 			replaced[k] = true
 		default:
@@ -107,7 +111,7 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 		}
 	}
 	for k, t := range old {
-		if !replaced[k] && waiting == "" {
+		if (!replaced[k] || t.Iteration != nil) && waiting == "" { // the next run of a job does not replace this one
 			waiting = p.taskName(t) + " still runs on " + p.NodeName(op.From)
 		}
 	}
@@ -134,19 +138,18 @@ func (g Group) enter(phase api.OperationPhase, now time.Time) {
 // arrive changes the home of a volume to that of its operation. until is how long the old one had the data.
 func (u *Use) arrive(now, until time.Time) {
 	Group{u}.enter(api.PhaseArriving, now)
-	v, op := u.Edit(), u.Operation
-	if v.Home != "" && v.Home != op.To {
-		v.Former = append(v.Former, api.FormerHome{NodeID: v.Home, Until: until, Moved: op.Kind == api.OperationMove})
-	}
-	// If the next home was one before, and still has that data, it sets it aside as the new data arrives.
-	v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == op.To && h.Aside == "" })
-	v.Home, v.State = op.To, api.VolumeReady
+	u.changeHome(u.Operation.To, until, u.Operation.Kind == api.OperationMove)
+	u.State = api.VolumeReady
 }
 
 // activate has the new home make the data its volume. No task has run there yet, so a move can still go back.
 func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	problem := p.Away(op.To)
 	if p.Up(op.To) {
+		elsewhere := func(t *api.Task) bool { return t.NodeID != op.To && p.Up(t.NodeID) && atWork(t, t.NodeID) }
+		if slices.ContainsFunc(g.tasks(), elsewhere) && !p.due(op.Since, stopTimeout) {
+			return
+		}
 		job := api.VolumeJob{Kind: api.JobActivate, Volumes: g.jobVolumes(), Until: op.Since, Restored: op.Kind == api.OperationRestore}
 		if op.Kind != api.OperationFailover { // its copy may be newer than the leader knows
 			job.Version = op.ID
@@ -164,7 +167,7 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	for _, u := range g {
 		u.explain(problem)
 	}
-	if op.Kind == api.OperationMove {
+	if op.Kind == api.OperationMove && p.Up(op.From) { // otherwise, the new home may be the first to return
 		g.Fail(problem, p.now)
 	}
 }
@@ -177,6 +180,9 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		text := fmt.Sprintf("moved from %s to %s, %s sent", p.NodeName(op.From), p.NodeName(op.To), size(op.Sent))
 		if op.Kind != api.OperationMove {
 			text = fmt.Sprintf("is on %s: %s", p.NodeName(op.To), op.Notice)
+			for i := range v.Copies {
+				v.Copies[i].TriedAt = time.Time{} // they have other data, which the next failover would bring back
+			}
 		}
 		if slices.Contains(aside, u.Name) {
 			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)}
@@ -186,15 +192,17 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 	}
 }
 
-// Fail ends the operation of a group. A volume that was to arrive goes back to its old home, if that is
-// another one: the caller must know that this still has the data.
+// Fail ends the operation of a group. A volume that was to arrive goes back to its old home, whose data is
+// untouched until then.
 func (g Group) Fail(why string, now time.Time) {
 	for _, u := range g {
 		v, op := u.Edit(), u.Operation
 		if op.Phase == api.PhaseArriving {
-			v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == op.From && h.Aside == "" })
-			v.Home, v.Former = op.From, append(v.Former, api.FormerHome{NodeID: op.To, Until: op.Since})
-			*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}
+			u.abandonArrival()
+			u.changeHome(op.From, now, false)
+		}
+		if v.Home == "" {
+			v.State = api.VolumeLocating // some node may have data, which a restore was to replace
 		}
 		if op.Scheduled {
 			b := api.Clone(v.Backup)

@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/service"
 	"shoal/service/scheduler"
 )
 
@@ -17,7 +18,8 @@ import (
 type Survey struct {
 	view    *store.View
 	byName  map[string]*Use
-	Volumes []*Use // by name
+	Volumes []*Use         // by name
+	load    map[string]int // of how many volumes each node has the data; nil until Candidates needs it
 }
 
 // Use is a volume with the services and tasks that mount it.
@@ -31,7 +33,7 @@ type Use struct {
 	stored      *api.Volume       // nil if it is not
 }
 
-// NewSurvey looks at every service, and at the tasks of those with volumes.
+// NewSurvey looks at the services that mount named volumes, and at the tasks of those with a home.
 func NewSurvey(v *store.View) *Survey {
 	s := &Survey{view: v, byName: map[string]*Use{}}
 	listed := map[string]bool{}
@@ -42,8 +44,13 @@ func NewSurvey(v *store.View) *Survey {
 		}
 	}
 	var users []*api.Service
-	for svc := range v.Services.All() {
-		if listed[svc.ID] || slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), api.VolumeMount.Follows) {
+	for id := range listed {
+		if svc, ok := v.Services.Get(id); ok {
+			users = append(users, svc)
+		}
+	}
+	for svc := range v.Services.By(store.ByVolume, store.AnyVolume) {
+		if !listed[svc.ID] {
 			users = append(users, svc)
 		}
 	}
@@ -55,7 +62,8 @@ func NewSurvey(v *store.View) *Survey {
 		}
 	}
 	for _, svc := range users {
-		if len(s.byName) > 0 {
+		homed := func(m api.VolumeMount) bool { return m.Follows() && (m.PerSlot || s.byName[m.Name] != nil) }
+		if listed[svc.ID] || len(s.byName) > 0 && slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), homed) {
 			s.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, current bool) { s.use(svc, mounts, t, current) })
 		}
 	}
@@ -76,15 +84,20 @@ func (s *Survey) eachSlot(svc *api.Service, visit func(mounts []api.VolumeMount,
 		r, ok := s.view.Revisions.Get(t.Revision)
 		switch {
 		case !ok:
-		case !ended(t):
-			visit(following(&r.Spec, t.Slot), t, t.Revision == svc.Revision)
+		case t.Revision == svc.Revision && (!ended(t) || t.DesiredState != swarm.TaskStateRemove):
+			visit(following(&svc.Spec, t.Slot), t, true)
+		case !ended(t): // also if its revision refused the home that the service asks for now
+			has := following(&svc.Spec, t.Slot)
+			visit(slices.DeleteFunc(api.VolumeMounts(svc.ID, &r.Spec, t.Slot), func(m api.VolumeMount) bool { return !m.Follows() && !mounted(has, m) }), t, false)
 		case t.DesiredState != swarm.TaskStateRemove: // it shows where the data is, if the service still mounts it
-			had, has := following(&r.Spec, t.Slot), following(&svc.Spec, t.Slot)
-			visit(slices.DeleteFunc(has, func(m api.VolumeMount) bool {
-				return !slices.ContainsFunc(had, func(h api.VolumeMount) bool { return h.Name == m.Name })
-			}), t, true)
+			had := api.VolumeMounts(svc.ID, &r.Spec, t.Slot)
+			visit(slices.DeleteFunc(following(&svc.Spec, t.Slot), func(m api.VolumeMount) bool { return !mounted(had, m) }), t, true)
 		}
 	}
+}
+
+func mounted(all []api.VolumeMount, m api.VolumeMount) bool {
+	return slices.ContainsFunc(all, func(o api.VolumeMount) bool { return o.Name == m.Name })
 }
 
 // add adds the volumes that a service gives a home.
@@ -110,7 +123,7 @@ func (s *Survey) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, cu
 		if t != nil {
 			u.Tasks = appendNew(u.Tasks, t)
 		}
-		if current {
+		if current && s.mayLabel(svc, m, u) {
 			given := u.labels
 			u.labels = map[string]string{}
 			maps.Copy(u.labels, m.Labels)
@@ -123,6 +136,19 @@ func (s *Survey) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, cu
 			first.with, u.with = appendNew(first.with, u), appendNew(u.with, first)
 		}
 	}
+}
+
+// mayLabel reports whether the labels of a mount count for its volume. A service that only uses the volume of
+// another stack must not take its copies away, and a token for one stack must not make it its own.
+func (s *Survey) mayLabel(svc *api.Service, m api.VolumeMount, u *Use) bool {
+	stack, owner := service.StackOf(s.view, svc.Spec.Labels), u.Labels[api.StackLabel]
+	switch {
+	case u.stored == nil || stack == owner:
+		return true
+	case svc.Scope() != nil:
+		return owner == "" && strings.HasPrefix(u.Name, stack+"_")
+	}
+	return owner == "" || len(m.Labels) > 0
 }
 
 // appendNew appends what is not the last element already. That finds the duplicates of a survey, which
@@ -138,7 +164,7 @@ func appendNew[T comparable](list []T, v T) []T {
 func (s *Survey) Add(name string) *Use {
 	u := &Use{Volume: &api.Volume{Name: name}}
 	with := &Survey{view: s.view, byName: map[string]*Use{name: u}}
-	for svc := range s.view.Services.All() {
+	for svc := range s.view.Services.By(store.ByVolume, store.AnyVolume) {
 		with.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, current bool) { with.use(svc, mounts, t, current) })
 	}
 	return u
@@ -210,6 +236,9 @@ func (g Group) Settings() api.VolumeSettings {
 func ended(t *api.Task) bool {
 	return api.Terminal(t.Status.State) || t.NodeID == "" && !scheduler.Wanted(t)
 }
+
+// placed reports whether a task has a node, and is to run there.
+func placed(t *api.Task) bool { return t.NodeID != "" && !ended(t) && scheduler.Wanted(t) }
 
 // atWork reports whether a task may use its volumes on a node, now or soon.
 func atWork(t *api.Task, nodeID string) bool {

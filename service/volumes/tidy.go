@@ -19,6 +19,9 @@ func (p *planner) tidy(u *Use, g Group) {
 	for i := len(u.Copies) - 1; i >= 0; i-- {
 		c := u.Copies[i]
 		unwanted := c.Unwanted || u.Home == "" && u.Operation == nil
+		if op := u.Operation; u.Home != "" && !p.Up(u.Home) && u.State != api.VolumeRemoving && (op == nil || op.To != c.NodeID) {
+			unwanted = false // even a part of the data may be all that is left
+		}
 		if p.node(c.NodeID) == nil || unwanted && p.chore(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy}, stamp(c.TriedAt)) != nil {
 			u.Edit().Copies = slices.Delete(u.Edit().Copies, i, i+1)
 			if op := u.Operation; op != nil && op.To == c.NodeID && p.node(c.NodeID) != nil {
@@ -43,12 +46,12 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 	switch {
 	case p.node(h.NodeID) == nil:
 		return h, false
-	case !p.Up(h.NodeID) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, h.NodeID) }):
+	case !p.Up(h.NodeID):
 	case h.Aside != "":
 		facts, _ := p.ask(h.NodeID, h.Aside, lookAgain)
 		f, answered := facts[h.NodeID]
 		return h, !answered || f.Exists
-	case u.Home != "" && !p.Up(u.Home):
+	case u.Home != "" && !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, h.NodeID) }):
 	case !h.Moved:
 		r := p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobSetAside, Until: h.Until}, stamp(h.Until))
 		if r != nil {

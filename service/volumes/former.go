@@ -1,0 +1,46 @@
+package volumes
+
+import (
+	"slices"
+	"time"
+
+	"shoal/internal/api"
+)
+
+// changeHome gives a volume another home, and lists the present one as a former. until is how long that had the
+// data, and moved says that the next one has all of it.
+func (u *Use) changeHome(nodeID string, until time.Time, moved bool) {
+	v := u.Edit()
+	// If the next home was one before, that data is the volume's again, or is set aside as other data arrives.
+	v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == "" })
+	if v.Home == "" || v.Home == nodeID {
+		v.Home = nodeID
+		return
+	}
+	for i, h := range v.Former {
+		if h.Moved && !moved { // it may have what the next home lacks, and the present one may be lost
+			v.Former[i].Moved = false
+			u.editCopy(h.NodeID) // in case it is just turning its data into one
+		}
+	}
+	for slices.ContainsFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == v.Home && h.Aside == api.AsideName(v.Name, until) }) {
+		until = until.Add(time.Second)
+	}
+	v.Home, v.Former = nodeID, append(v.Former, api.FormerHome{NodeID: v.Home, Until: until.UTC(), Moved: moved})
+}
+
+// abandonArrival notes what the new home may have done before its operation is given up: used up its copy, and
+// set its own data aside. tidy finds out whether it has.
+func (u *Use) abandonArrival() {
+	op := u.Operation
+	if op == nil || op.Phase != api.PhaseArriving {
+		return
+	}
+	*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}
+	u.Former = append(u.Former, api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)})
+}
+
+// isFormer reports whether a node still has the data of its time as the home, under the volume's name.
+func (u *Use) isFormer(nodeID string) bool {
+	return slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == "" })
+}
