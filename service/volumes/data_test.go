@@ -1,0 +1,189 @@
+package volumes_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+)
+
+// write is the last thing that was written to some data, and so names all of it. nil is no data.
+type write struct {
+	number int
+	before *write
+}
+
+func (w *write) String() string {
+	if w == nil {
+		return "nothing"
+	}
+	return fmt.Sprint("write ", w.number)
+}
+
+// includes reports whether data has all of some other.
+func (w *write) includes(other *write) bool {
+	for w != nil && w != other {
+		w = w.before
+	}
+	return w == other
+}
+
+// dir is a volume of an engine.
+type dir struct {
+	data    *write
+	torn    bool // it was read while a container wrote
+	version string
+	arrived time.Time
+	driver  string
+}
+
+const (
+	copyPrefix    = "shoal-copy."
+	restorePrefix = "shoal-restore."
+)
+
+// dir returns a volume, which it creates if there is none.
+func (n *node) dir(name string) *dir {
+	if n.dirs[name] == nil {
+		n.dirs[name] = &dir{}
+	}
+	return n.dirs[name]
+}
+
+func (n *node) data(name string) *write {
+	if d := n.dirs[name]; d != nil {
+		return d.data
+	}
+	return nil
+}
+
+func (n *node) users(name string) (all []*container) {
+	for _, c := range n.containers {
+		if c.running && slices.ContainsFunc(c.mounts, func(m api.VolumeMount) bool { return m.Name == name }) {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// homed returns a volume whose data the cluster looks after; nil if it does not.
+func (w *world) homed(name string) *api.Volume {
+	if v, ok := w.View().Volumes.One(store.ByName, name); ok && v.State == api.VolumeReady {
+		return v
+	}
+	return nil
+}
+
+// write has a container write to its volumes. Containers do that whenever it matters: when they start and
+// end, and before and after their data is read.
+func (n *node) write(c *container) {
+	w := n.w
+	for _, m := range c.mounts {
+		if !c.running || m.ReadOnly {
+			continue
+		}
+		d := n.dir(m.Name)
+		w.written++
+		d.data = &write{number: w.written, before: d.data}
+		switch v := w.homed(m.Name); {
+		case v == nil || v.Home == n.id || v.Home == "":
+			w.latest[m.Name] = d.data
+		case !w.record.wasSetBack(m.Name):
+			w.violation("a task writes volume %s on %s, and its home is %q", m.Name, n.id, v.Home)
+		}
+	}
+}
+
+func (w *world) violation(format string, args ...any) {
+	w.record.note("VIOLATION: "+format, args...)
+	w.t.Errorf(format, args...)
+}
+
+// checkStart fails the test unless a container finds the right data, and is alone with it.
+func (n *node) checkStart(c *container) {
+	w := n.w
+	for _, m := range c.mounts {
+		v, d, latest := w.homed(m.Name), n.dir(m.Name), w.latest[m.Name]
+		if v == nil {
+			continue
+		}
+		w.record.note("%s starts %s with %v in %s", n.id, c.service, d.data, m.Name)
+		earlier := w.record.wasSetBack(m.Name)
+		if v.Home == n.id && (v.Operation == nil || v.Operation.Phase != api.PhaseArriving) {
+			earlier, _ = w.record.allowEarlier(m.Name, false)
+		}
+		switch {
+		case d.torn:
+			w.violation("%s starts on %s with a part of volume %s", c.service, n.id, m.Name)
+		case d.data == nil && latest != nil:
+			w.violation("%s starts on %s with an empty volume %s", c.service, n.id, m.Name)
+		case d.data != latest && !earlier:
+			w.violation("%s starts on %s with %v in volume %s, not with %v", c.service, n.id, d.data, m.Name, latest)
+		}
+		if v.Home == n.id {
+			w.latest[m.Name] = d.data
+		}
+		for _, other := range w.nodes {
+			for _, o := range other.users(m.Name) {
+				if other != n && !o.cutOff && !c.cutOff || c.exclusive && o.service == c.service {
+					w.violation("%s starts on %s while %s writes volume %s on %s", c.service, n.id, o.service, m.Name, other.id)
+				}
+			}
+		}
+	}
+}
+
+// discard deletes a directory with data of a volume. That must be on some node's volume, or set aside.
+func (n *node) discard(name, volume string) {
+	gone := n.data(name)
+	delete(n.dirs, name)
+	if v, ok := n.w.View().Volumes.One(store.ByName, volume); !ok || v.State == api.VolumeRemoving {
+		return
+	}
+	for _, other := range n.w.nodes {
+		for at, d := range other.dirs {
+			// A copy counts for another one, and while it is about to become the volume.
+			if (at == volume || strings.HasPrefix(at, volume+".until-") || at == copyPrefix+volume && name != volume) && d.data.includes(gone) {
+				return
+			}
+		}
+	}
+	if gone != nil && !strings.HasPrefix(name, restorePrefix) {
+		n.w.violation("%s deletes %s with %v, which is nowhere else", n.id, name, gone)
+	}
+}
+
+// plant gives a node a volume with data, as if a container had written it.
+func (w *world) plant(nodeID, name string) {
+	w.locked(func() {
+		w.written++
+		w.latest[name] = &write{number: w.written}
+		w.nodes[nodeID].dir(name).data = w.latest[name]
+	})
+}
+
+// removeByHand is "docker volume rm".
+func (w *world) removeByHand(nodeID, name string) {
+	w.locked(func() {
+		delete(w.nodes[nodeID].dirs, name)
+	})
+}
+
+// forgetData lets tasks start with an empty volume, as its user wants.
+func (w *world) forgetData(name string) { w.locked(func() { delete(w.latest, name) }) }
+
+// holders returns the nodes that have data under a name.
+func (w *world) holders(name string) (ids []string) {
+	w.locked(func() {
+		for id, n := range w.nodes {
+			if n.data(name) != nil {
+				ids = append(ids, id)
+			}
+		}
+	})
+	slices.Sort(ids)
+	return ids
+}

@@ -1,0 +1,239 @@
+package volumes_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/internal/api"
+	"shoal/service/volumes"
+)
+
+// The jobs of package task/volume, with the model of data.
+
+type backup struct {
+	api.VolumeSnapshot
+	data *write
+}
+
+var errLost = errdefs.ErrUnavailable.WithMessage("no connection")
+
+// InspectVolumes implements control.VolumeNodes.
+func (w *world) InspectVolumes(ctx context.Context, names []string, _ bool, only ...string) api.VolumeAnswers {
+	answers := api.VolumeAnswers{}
+	w.locked(func() {
+		for id, n := range w.nodes {
+			if !n.connected() || n.mute || len(only) > 0 && !slices.Contains(only, id) {
+				continue
+			}
+			answers[id] = api.NodeVolumes{Volumes: map[string]api.VolumeFacts{}, Free: 1 << 30}
+			for _, name := range names {
+				if d := n.dirs[name]; d != nil {
+					answers[id].Volumes[name] = api.VolumeFacts{Exists: true, HasData: d.data != nil && d.driver == "", Driver: d.driver}
+				}
+			}
+		}
+	})
+	w.take(ctx, 50*time.Millisecond)
+	return answers
+}
+
+// RunVolumeJob implements control.VolumeNodes. A job that is canceled may have its effect all the same.
+func (w *world) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJob, _ func(uint64)) (r api.JobResult, err error) {
+	n, turns := w.nodes[nodeID], map[string]int{}
+	possible := func(done bool) error {
+		if !n.connected() || job.To != "" && !w.nodes[job.To].connected() {
+			return errLost
+		}
+		if w.fault != nil {
+			return w.fault(nodeID, job, done)
+		}
+		return nil
+	}
+	w.locked(func() {
+		if err = possible(false); err != nil || job.Kind == api.JobBackup || job.Kind == api.JobListBackup {
+			return
+		}
+		at := n
+		if job.Kind == api.JobSend {
+			at, err = w.nodes[job.To], n.maySend(job)
+		}
+		for _, v := range job.Volumes {
+			if err == nil {
+				at.turn[v.Name]++
+				turns[v.Name] = at.turn[v.Name]
+			}
+		}
+	})
+	if err != nil {
+		w.take(ctx, 10*time.Millisecond)
+		return r, err
+	}
+	if !w.take(ctx, time.Second) && w.record.intN(2) == 0 {
+		return r, ctx.Err()
+	}
+	w.locked(func() {
+		if to := w.nodes[job.To]; to != nil && (!n.connected() || !to.connected() || to.turn[job.Volumes[0].Name] != turns[job.Volumes[0].Name]) {
+			err = errLost
+		} else if r, err = n.do(job); err == nil {
+			err = possible(true)
+		}
+		w.record.note("%s: job %s of %s %s: %v", nodeID, job.Kind, job.Volumes[0].Name, job.To, err)
+	})
+	return r, err
+}
+
+func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
+	name := job.Volumes[0].Name
+	switch job.Kind {
+	case api.JobSend:
+		return n.send(job)
+	case api.JobActivate:
+		return n.activate(job)
+	case api.JobDropCopy:
+		n.discard(copyPrefix+name, name)
+		n.discard(restorePrefix+name, name)
+	case api.JobKeepAsCopy:
+		if err = n.unused(name); err == nil && n.dirs[name] != nil {
+			n.discard(copyPrefix+name, name)
+			n.dirs[copyPrefix+name] = &dir{data: n.data(name), version: job.Version}
+			delete(n.dirs, name)
+		}
+		if n.dir(copyPrefix+name).version == job.Version {
+			r.Bytes = map[string]uint64{name: 1}
+		}
+	case api.JobSetAside:
+		if r.Aside, err = n.setAside(name, job.Until); err == nil && len(n.users(name)) == 0 {
+			delete(n.dirs, name)
+		}
+	case api.JobDelete:
+		if err = n.unused(name); err == nil {
+			n.discard(name, name)
+		}
+	case api.JobBackup:
+		if n.dirs[name] == nil {
+			return r, errors.New("volume " + name + " is gone from its engine")
+		}
+		b := backup{api.VolumeSnapshot{ID: fmt.Sprint("b", len(n.w.backups[name])+1), At: time.Now()}, n.read(name)}
+		n.w.backups[name], r.Snapshots = append(n.w.backups[name], b), []api.VolumeSnapshot{b.VolumeSnapshot}
+	case api.JobListBackup:
+		for _, b := range n.w.backups[name] {
+			r.Snapshots = append(r.Snapshots, b.VolumeSnapshot)
+		}
+	case api.JobRestore:
+		for _, b := range n.w.backups[job.Source] {
+			if job.Snapshot == "" || job.Snapshot == b.ID {
+				n.dirs[restorePrefix+name], r.Snapshots = &dir{data: b.data, version: job.Version}, []api.VolumeSnapshot{b.VolumeSnapshot}
+			}
+		}
+		if r.Snapshots == nil {
+			err = errors.New("no such backup")
+		}
+	}
+	return r, err
+}
+
+func (n *node) unused(name string) error {
+	if len(n.users(name)) > 0 {
+		return errdefs.ErrUnavailable.WithMessage("volume " + name + " is in use by a container")
+	}
+	return nil
+}
+
+// read returns the data of a volume, which its containers go on writing.
+func (n *node) read(name string) *write {
+	data := n.data(name)
+	for _, c := range n.users(name) {
+		n.write(c)
+	}
+	return data
+}
+
+func (n *node) maySend(job api.VolumeJob) error {
+	for _, v := range job.Volumes {
+		if n.dirs[v.Name] == nil {
+			return errors.New("volume " + v.Name + " is gone from its engine")
+		}
+		if err := n.unused(v.Name); err != nil && job.Final {
+			return err
+		}
+		if err := volumes.PermitCopy(n.w.View(), api.CopyPermission{Volume: v.Name, From: n.id}, job.To); err != nil {
+			return errdefs.ErrUnavailable.WithMessage(err.Error())
+		}
+	}
+	return nil
+}
+
+func (n *node) send(job api.VolumeJob) (r api.JobResult, err error) {
+	if err := n.maySend(job); err != nil {
+		return r, err
+	}
+	if job.Version == "" {
+		job.Version = api.NewID()
+	}
+	to := n.w.nodes[job.To]
+	r.Bytes = map[string]uint64{}
+	for _, v := range job.Volumes {
+		to.discard(copyPrefix+v.Name, v.Name)
+		to.dirs[copyPrefix+v.Name] = &dir{data: n.read(v.Name), torn: !job.Pause && n.unused(v.Name) != nil, version: job.Version}
+		r.Bytes[v.Name] = 1
+	}
+	return r, nil
+}
+
+func (n *node) activate(job api.VolumeJob) (r api.JobResult, err error) {
+	prefix, version := copyPrefix, job.Version
+	if job.Restored {
+		prefix = restorePrefix
+	}
+	var due []string
+	for _, v := range job.Volumes {
+		own, next := n.dirs[v.Name], n.dirs[prefix+v.Name]
+		switch err := n.unused(v.Name); {
+		case err != nil:
+			return r, err
+		case own != nil && own.arrived.Equal(job.Until):
+		case next == nil || next.version == "":
+			return r, errors.New("the copy of volume " + v.Name + " cannot be used")
+		case version != "" && next.version != version:
+			return r, errors.New("the copy of volume " + v.Name + " is of another moment")
+		default:
+			due, version = append(due, v.Name), next.version
+		}
+	}
+	for _, name := range due {
+		if _, err := n.setAside(name, job.Until); err != nil {
+			return r, err
+		}
+		next := n.dirs[prefix+name]
+		n.dirs[name], n.dirs[prefix+name] = &dir{data: next.data, torn: next.torn, arrived: job.Until}, &dir{}
+	}
+	for _, v := range job.Volumes {
+		if n.dirs[api.AsideName(v.Name, job.Until)] != nil {
+			r.Aside = append(r.Aside, v.Name)
+		}
+	}
+	return r, nil
+}
+
+func (n *node) setAside(name string, until time.Time) (aside []string, err error) {
+	to := api.AsideName(name, until)
+	if n.data(name) != nil {
+		if err := n.unused(name); err != nil {
+			return nil, err
+		}
+		if n.data(to) != nil {
+			return nil, errors.New("rename to " + to + ": directory not empty")
+		}
+		n.dirs[to] = n.dirs[name]
+		delete(n.dirs, name)
+	}
+	if n.dirs[to] != nil {
+		aside = []string{name}
+	}
+	return aside, nil
+}

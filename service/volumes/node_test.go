@@ -1,0 +1,262 @@
+package volumes_test
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/notify"
+)
+
+// downAfter is how long it takes the leader to notice that a node is lost.
+const downAfter = 2 * time.Second
+
+// node runs tasks as package task does, one step at a time.
+type node struct {
+	w    *world
+	id   string
+	wake notify.Chan
+
+	lostAt     time.Time // zero while it is connected
+	mute       bool      // it answers no questions about volumes
+	broken     bool      // it cannot create containers
+	containers map[string]*container
+	dirs       map[string]*dir // the engine's volumes
+	turn       map[string]int  // counts the jobs with each volume: a later one ends a transfer
+}
+
+// container is what a node has of a task.
+type container struct {
+	status      swarm.TaskStatus
+	reported    swarm.TaskState
+	mounts      []api.VolumeMount
+	service     string
+	running     bool
+	cutOff      bool      // its node was lost while it existed
+	exclusive   bool      // it runs only until its lease ends
+	ends, lease time.Time // zero for never
+}
+
+func newNode(w *world, id string) *node {
+	return &node{w: w, id: id, wake: notify.NewChan(), containers: map[string]*container{}, dirs: map[string]*dir{}, turn: map[string]int{}}
+}
+
+func (n *node) connected() bool { return n.lostAt.IsZero() }
+
+func (n *node) run(ctx context.Context) {
+	feed := n.w.Store.Watch(api.KindTask)
+	defer feed.Close()
+	for {
+		feed.Take()
+		for ctx.Err() == nil && n.step(ctx) {
+		}
+		wait := time.Hour
+		n.w.locked(func() {
+			timed := func(c *container) bool { return c.running && (c.exclusive || !c.ends.IsZero()) }
+			if !n.connected() && time.Since(n.lostAt) <= downAfter || slices.ContainsFunc(slices.Collect(maps.Values(n.containers)), timed) {
+				wait = 2 * time.Second
+			}
+		})
+		select {
+		case <-ctx.Done():
+			return
+		case <-feed.Ready():
+		case <-n.wake:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// step does one thing, and reports whether there was any.
+func (n *node) step(ctx context.Context) bool {
+	w, v := n.w, n.w.View()
+	self, member := v.Nodes.Get(n.id)
+	var act func()
+	w.locked(func() {
+		n.keepTime()
+		down := member && self.Status.State == swarm.NodeStateDown
+		switch {
+		case !member:
+		case !n.connected() && !down && time.Since(n.lostAt) >= downAfter:
+			act = func() {
+				w.editNode(n.id, func(o *api.Node) { o.Status.State, o.DownSince = swarm.NodeStateDown, time.Now() })
+			}
+		case !n.connected():
+		case down:
+			act = func() {
+				w.editNode(n.id, func(o *api.Node) { o.Status.State, o.DownSince, o.HostUp = swarm.NodeStateReady, time.Time{}, false })
+			}
+		default:
+			act = n.next(ctx, v)
+		}
+	})
+	if act != nil {
+		act()
+	}
+	return act != nil
+}
+
+// keepTime ends jobs that are complete, and renews leases or stops the tasks that have lost theirs.
+func (n *node) keepTime() {
+	for id, c := range n.containers {
+		switch {
+		case !c.running:
+		case !c.ends.IsZero() && !time.Now().Before(c.ends):
+			n.end(c, swarm.TaskStateComplete, "")
+		case c.exclusive && !n.renew(id, c) && time.Now().After(c.lease):
+			n.end(c, swarm.TaskStateShutdown, "exclusive: no lease")
+		}
+	}
+}
+
+func (n *node) renew(taskID string, c *container) bool {
+	if !n.connected() || len(n.w.orchestrator.Renew(n.id, []string{taskID})) == 0 {
+		return false
+	}
+	c.lease = time.Now().Add(api.DefaultLease / 2)
+	return true
+}
+
+// next returns what to do for the tasks of a state; nil for nothing. That takes time, so the state may be
+// outdated when it has its effect.
+func (n *node) next(ctx context.Context, v *store.View) func() {
+	later := func(d time.Duration, effect func()) func() {
+		return func() {
+			if n.w.take(ctx, d) {
+				n.w.locked(effect)
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(n.containers)) {
+		c := n.containers[id]
+		switch t, listed := v.Tasks.Get(id); {
+		case c.running && (!listed || api.Terminal(t.Status.State) || !api.Before(t.DesiredState, swarm.TaskStateShutdown)):
+			return later(700*time.Millisecond, func() { n.end(c, swarm.TaskStateShutdown, "") })
+		case !listed:
+			delete(n.containers, id)
+		case c.status.State != c.reported:
+			status := c.status
+			c.reported = status.State
+			return func() { n.report(id, status) }
+		}
+	}
+	for t := range v.Tasks.By(store.ByNode, n.id) {
+		r, _ := v.Revisions.Get(t.Revision)
+		if n.containers[t.ID] == nil {
+			n.containers[t.ID] = &container{mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), service: r.Spec.Name, exclusive: api.Exclusive(&r.Spec)}
+		}
+		switch c := n.containers[t.ID]; {
+		case c.running || api.Terminal(c.status.State) || api.Terminal(t.Status.State):
+		case !api.Before(t.DesiredState, swarm.TaskStateShutdown):
+			return later(time.Millisecond, func() { n.end(c, swarm.TaskStateShutdown, "") })
+		case c.status.State == "":
+			return later(400*time.Millisecond, func() { n.create(t, c) })
+		case t.DesiredState != swarm.TaskStateReady && (!c.exclusive || n.renew(t.ID, c)):
+			return later(100*time.Millisecond, func() { n.start(c, &r.Spec) })
+		}
+	}
+	return nil
+}
+
+func (n *node) report(taskID string, status swarm.TaskStatus) {
+	n.w.edit(func(tx *store.Tx) error {
+		t, ok := tx.Tasks.Get(taskID)
+		if !ok || api.Terminal(t.Status.State) {
+			return nil
+		}
+		t = api.Clone(t)
+		t.Status = status
+		return tx.Put(t)
+	})
+}
+
+func (c *container) become(state swarm.TaskState, err string, pid int) {
+	had := c.status.ContainerStatus != nil
+	c.status = swarm.TaskStatus{Timestamp: time.Now(), State: state, Err: err}
+	if had || state == swarm.TaskStateReady {
+		c.status.ContainerStatus = &swarm.ContainerStatus{ContainerID: "container", PID: pid}
+	}
+}
+
+// create is volume.Executor.Create.
+func (n *node) create(t *api.Task, c *container) {
+	if n.broken {
+		c.become(swarm.TaskStateRejected, "no such image", 0)
+		return
+	}
+	for _, v := range t.Volumes {
+		if v.Expected && !v.Arriving && n.dirs[v.Name] == nil {
+			c.become(swarm.TaskStateRejected, api.VolumeMissing(v.Name, n.id), 0)
+			return
+		}
+	}
+	for _, m := range c.mounts {
+		n.dir(m.Name)
+	}
+	c.become(swarm.TaskStateReady, "", 0)
+}
+
+// start starts a container. That of a job runs for as long as its command says.
+func (n *node) start(c *container, spec *swarm.ServiceSpec) {
+	if api.Terminal(c.status.State) {
+		return
+	}
+	n.checkStart(c)
+	c.running = true
+	c.become(swarm.TaskStateRunning, "", 42)
+	n.write(c)
+	if command := spec.TaskTemplate.ContainerSpec.Command; len(command) > 0 {
+		d, _ := time.ParseDuration(command[0])
+		c.ends = time.Now().Add(d)
+	}
+}
+
+func (n *node) end(c *container, state swarm.TaskState, err string) {
+	if !api.Terminal(c.status.State) {
+		n.write(c)
+		c.running = false
+		c.become(state, err, 0)
+	}
+}
+
+// lose cuts a node off. Its containers go on.
+func (w *world) lose(id string) {
+	w.record.note("%s is cut off", id)
+	w.locked(func() {
+		n := w.nodes[id]
+		if n.connected() {
+			n.lostAt = time.Now()
+		}
+		for _, c := range n.containers {
+			c.cutOff = true
+		}
+		n.wake.Notify()
+	})
+}
+
+func (w *world) reconnect(id string) {
+	w.record.note("%s is back", id)
+	w.locked(func() {
+		w.nodes[id].lostAt = time.Time{}
+		w.nodes[id].wake.Notify()
+	})
+}
+
+// crash ends the containers of a node.
+func (w *world) crash(id string) {
+	w.record.note("containers on %s crash", id)
+	w.locked(func() {
+		n := w.nodes[id]
+		for _, c := range n.containers {
+			if c.running {
+				n.end(c, swarm.TaskStateFailed, "task: non-zero exit (1)")
+			}
+		}
+		n.wake.Notify()
+	})
+}

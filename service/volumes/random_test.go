@@ -1,0 +1,169 @@
+package volumes_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/service/volumeapi"
+)
+
+// TestRandom does random things at random instants, while the models of the nodes watch over the data.
+// SHOAL_SOAK=N tries N times as many seeds. IDs and the order of goroutines are not seeded, so a failure
+// prints its history, and may take -count to come again.
+func TestRandom(t *testing.T) {
+	rounds, _ := strconv.Atoi(os.Getenv("SHOAL_SOAK"))
+	for seed := range uint64(200 * max(rounds, 1)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			simulateSeed(t, seed, 2+int(seed%3), func(w *world) {
+				c := newChaos(w)
+				for range 25 {
+					time.Sleep(w.about(pick(w, 20*time.Millisecond, 500*time.Millisecond, 2*time.Second, 2*time.Second, 12*time.Second)))
+					c.act()
+				}
+				c.end()
+				w.rest()
+			})
+		})
+	}
+}
+
+func pick[T any](w *world, of ...T) T { return of[w.record.intN(len(of))] }
+
+// chaos is a user without a plan, on hardware that fails.
+type chaos struct {
+	*world
+	services map[string][]option
+	names    []string // of the services
+	volumes  []string
+	scales   bool
+	// lossless keeps it from what may lose writes: then no task may ever miss one.
+	lossless bool
+}
+
+func newChaos(w *world) *chaos {
+	c := &chaos{world: w, lossless: pick(w, true, false, false), names: []string{"db"}, volumes: []string{"data"}}
+	failover := pick(w, "0s", "10s", "manual")
+	if c.lossless {
+		failover = "manual"
+	}
+	labels := []string{"shoal.copies=" + pick(w, "1", "2", "2", "3"), "shoal.copies.every=30s", "shoal.copies.failover=" + failover}
+	data := mounts("data", labels...)
+	switch w.record.intN(7) {
+	case 0:
+		c.services = map[string][]option{"db": {data}}
+	case 1:
+		c.services, c.volumes = map[string][]option{"db": {data, mounts("log")}}, []string{"data", "log"}
+	case 2:
+		c.services, c.names = map[string][]option{"db": {data}, "web": {mounts("data")}}, []string{"db", "web"}
+	case 3:
+		c.services, c.volumes, c.scales = map[string][]option{"db": {mounts("data{{.Task.Slot}}", labels...), replicas(2)}}, []string{"data1", "data2"}, true
+	case 4:
+		c.services = map[string][]option{"db": {data, labeled("shoal.exclusive=true")}}
+	case 5:
+		c.services, c.names = map[string][]option{"db": {data}, "dump": {mounts("data"), job(pick(w, "0s", "5s"))}}, []string{"db", "dump"}
+	case 6:
+		startFirst := func(s *swarm.ServiceSpec) {
+			s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1}
+		}
+		c.services, c.scales = map[string][]option{"db": {data, replicas(2), startFirst}}, true
+	}
+	for _, name := range c.names {
+		w.create(name, c.services[name]...)
+	}
+	return c
+}
+
+// act does one thing. Operations may be refused: the point is what follows if they are not.
+func (c *chaos) act() {
+	w := c.world
+	node, volume, service := fmt.Sprint("n", 1+w.record.intN(len(w.nodes))), pick(w, c.volumes...), pick(w, c.names...)
+	switch n := w.record.intN(30); {
+	case n < 5:
+		_ = w.move(volume, pick(w, node, ""))
+	case n < 6:
+		w.record.note("cancel: %v", volumeapi.Cancel(w.ctx, w.Control, volume))
+	case n < 8:
+		w.lose(node)
+		if pick(w, true, false) {
+			w.crash(node)
+		}
+	case n < 12:
+		for id := range w.nodes {
+			w.reconnect(id)
+		}
+	case n < 14:
+		w.lead()
+	case n < 15:
+		w.crash(node)
+	case n < 16:
+		w.change(service, restarted)
+	case n < 17 && c.scales:
+		w.change(service, replicas(pick[uint64](w, 0, 1, 2, 3)))
+	case n < 18:
+		w.removeService(service)
+		time.Sleep(w.about(time.Second))
+		w.create(service, c.services[service]...)
+	case n < 20:
+		w.availability(node, pick(w, swarm.NodeAvailabilityDrain, swarm.NodeAvailabilityActive, swarm.NodeAvailabilityActive))
+	case n < 21:
+		_ = w.relabel(volume, "shoal.copies="+pick(w, "1", "2", "3"), "shoal.copies.failover=manual")
+	case n < 23:
+		odds := pick(w, 2, 5, 1000)
+		w.locked(func() {
+			w.fault = func(string, api.VolumeJob, bool) error {
+				if w.record.intN(odds) > 0 {
+					return nil
+				}
+				return pick(w, errLost, errors.New("input/output error"))
+			}
+		})
+	case n < 25:
+		_ = w.backUp(volume, pick(w, 0, time.Minute))
+	case c.lossless:
+	case n < 27:
+		_ = w.failOver(volume, pick(w, node, ""), pick(w, true, false))
+	case n < 29:
+		_ = w.restore(volume, api.BackupRequest{Node: pick(w, node, ""), Force: true})
+	case w.volume(volume).Problem != "":
+		time.Sleep(5 * time.Second) // a new home does not wait for the tasks of the old one to stop
+		if w.volume(volume).Problem != "" {
+			_ = w.setHome(volume, node, false)
+		}
+	}
+}
+
+// end ends all faults, and does what the cluster asks of its user: volumes of one service that were given
+// different homes are moved together.
+func (c *chaos) end() {
+	w := c.world
+	w.failJobs("", false)
+	for id := range w.nodes {
+		w.reconnect(id)
+		w.availability(id, swarm.NodeAvailabilityActive)
+	}
+	for _, name := range c.names { // an update may have paused
+		if s, _ := w.View().Services.One(store.ByName, name); s.UpdateStatus != nil {
+			w.change(name, restarted)
+		}
+	}
+	if len(c.volumes) < 2 || c.scales || c.lossless {
+		return
+	}
+	w.await("both volumes are on one node", func() bool {
+		data, log := w.volume("data"), w.volume("log")
+		idle := data.Operation == nil && log.Operation == nil
+		if idle && data.Home != log.Home {
+			_ = w.move("log", data.Home)
+		}
+		return idle && data.Home == log.Home
+	})
+}

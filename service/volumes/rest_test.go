@@ -1,0 +1,100 @@
+package volumes_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/service/volumes"
+)
+
+// rest waits until all services run and nothing is left to do. Then a new leader must find nothing to do either.
+func (w *world) rest() {
+	w.t.Helper()
+	for range 20 {
+		w.until(w.unfinished)
+		before := w.View().Index
+		if time.Sleep(2 * time.Second); w.View().Index != before || w.unfinished() != "" {
+			continue
+		}
+		w.lead()
+		if time.Sleep(2 * time.Second); w.View().Index == before {
+			return
+		}
+		// A copy or a backup may have been due. It is not each time.
+	}
+	w.t.Fatal("the cluster does not come to rest, or each new leader writes something")
+}
+
+// unfinished returns something that is left to do; "" if there is nothing.
+func (w *world) unfinished() string {
+	v := w.View()
+	for s := range v.Services.All() {
+		if on := w.runsOn(s.Spec.Name); s.Spec.Mode.Replicated != nil && len(on) != api.Replicas(s.Spec.Mode) {
+			return fmt.Sprintf("service %s runs on %q", s.Spec.Name, on)
+		}
+	}
+	active := 0
+	for n := range v.Nodes.All() {
+		if n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive {
+			active++
+		}
+	}
+	for _, u := range volumes.NewSurvey(v).Volumes {
+		g := volumes.GroupOf(u)
+		switch {
+		case u.State == api.VolumeShared || u.Home == "" && len(u.Tasks) == 0 && u.State == api.VolumeReady:
+			continue
+		case u.State != api.VolumeReady || u.Operation != nil || u.Problem != "" || u.Home == "":
+			return fmt.Sprintf("volume %s is %q, with operation %+v: %s", u.Name, u.State, u.Operation, u.Problem)
+		case !u.Created && len(w.holders(u.Name)) > 0:
+			return "volume " + u.Name + " has data, which the leader does not know"
+		case u.Created && len(u.Copies) != min(g.Settings().Copies, max(active, 1))-1,
+			slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return g.CopiedAt(c.NodeID).IsZero() || c.Problem != "" }):
+			return fmt.Sprintf("volume %s has the copies %+v", u.Name, u.Copies)
+		}
+		if left := w.leftover(u); left != "" {
+			return left
+		}
+	}
+	return ""
+}
+
+// leftover returns data of a volume that should be gone, or that its users are not told about.
+func (w *world) leftover(u *volumes.Use) string {
+	v := w.View()
+	// The home before a move keeps its data until a task has run on the new one.
+	idle := u.Fresh && len(u.Users) > 0 && !slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.Status.State == swarm.TaskStateRunning })
+	for _, h := range u.Former {
+		if h.Aside == "" && (!h.Moved || !idle) {
+			return fmt.Sprintf("volume %s has the former home %+v", u.Name, h)
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id, n := range w.nodes {
+		if _, member := v.Nodes.Get(id); !member {
+			continue
+		}
+		_, copied := u.CopyOn(id)
+		listed := func(aside string) bool {
+			return slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == id && h.Aside == aside })
+		}
+		if copied && n.dirs[copyPrefix+u.Name] == nil {
+			return id + " lacks its copy of " + u.Name
+		}
+		for name, d := range n.dirs {
+			switch {
+			case name == u.Name && d.data != nil && id != u.Home && !listed(""),
+				name == copyPrefix+u.Name && !copied, name == restorePrefix+u.Name && !copied,
+				strings.HasPrefix(name, u.Name+".until-") && !listed(name):
+				return id + " still has " + name
+			}
+		}
+	}
+	return ""
+}

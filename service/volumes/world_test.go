@@ -1,0 +1,237 @@
+package volumes_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"go.uber.org/zap"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control/controltest"
+	"shoal/internal/notify"
+	"shoal/service"
+	"shoal/service/volumes"
+)
+
+// world is a cluster in simulated time. Store, orchestrator, Controller and the API's operations are real;
+// nodes and their data are models, which fail the test when data is in danger.
+type world struct {
+	*controltest.World
+	t            *testing.T
+	ctx          context.Context
+	orchestrator *service.Orchestrator
+	stopLeader   func()
+	record       record
+
+	// mu guards what follows, and the nodes. It is never held while time passes.
+	mu      sync.Mutex
+	nodes   map[string]*node // by ID, which is also the name
+	latest  map[string]*write
+	written int
+	backups map[string][]backup // by volume
+	// fault is asked before each job, and after it has had its effect. Its error is the job's.
+	fault func(nodeID string, job api.VolumeJob, done bool) error
+}
+
+// simulate runs a test on a cluster of the nodes n1, n2 and so on, and then checks that it comes to rest.
+func simulate(t *testing.T, nodes int, test func(w *world)) {
+	t.Helper()
+	simulateSeed(t, 1, nodes, test)
+}
+
+func simulateSeed(t *testing.T, seed uint64, nodes int, test func(w *world)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		w := &world{World: controltest.New(t), t: t, ctx: ctx, nodes: map[string]*node{}, latest: map[string]*write{}, backups: map[string][]backup{}}
+		w.record = record{began: time.Now(), rng: rand.New(rand.NewPCG(seed, 0)), setBack: map[string]bool{}}
+		w.Volumes = w
+		w.Store.Observe(w.record.observe)
+		w.edit(func(tx *store.Tx) error { return tx.Delete(api.KindNode, "node1") })
+		for i := range nodes {
+			n := newNode(w, fmt.Sprint("n", i+1))
+			w.nodes[n.id] = n
+			w.Put(&api.Node{
+				Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Features: api.Features(), Status: swarm.NodeStatus{State: swarm.NodeStateReady},
+				Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive}, Description: swarm.NodeDescription{Hostname: n.id},
+			})
+		}
+		w.Store.Connect(&slowLog{w: w, index: w.View().Index})
+		w.orchestrator = service.New(service.Config{Store: w.Store, Log: zap.NewNop()})
+		var running sync.WaitGroup
+		for _, n := range w.nodes {
+			running.Go(func() { n.run(ctx) })
+		}
+		w.lead()
+		defer func() {
+			w.stopLeader()
+			cancel()
+			running.Wait()
+			time.Sleep(time.Second) // for the last entries of the log
+			if t.Failed() {
+				t.Log("\n" + strings.Join(w.record.lines, "\n"))
+			}
+		}()
+		test(w)
+	})
+}
+
+// slowLog commits after a while, as raft does, so that plans can be outdated.
+type slowLog struct {
+	w     *world
+	mu    sync.Mutex
+	index uint64
+}
+
+func (l *slowLog) Apply(_ context.Context, data []byte) error {
+	time.Sleep(l.w.about(10 * time.Millisecond))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index++
+	return l.w.Store.Apply(l.index, data)
+}
+
+// lead starts a leader, in place of the last one.
+func (w *world) lead() {
+	if w.stopLeader != nil {
+		w.stopLeader()
+		w.record.note("new leader")
+	}
+	ctx, cancel := context.WithCancel(w.ctx)
+	var parts sync.WaitGroup
+	parts.Go(func() { _ = w.orchestrator.Run(ctx) })
+	parts.Go(func() { _ = volumes.New(w.Store, w, zap.NewNop()).Run(ctx) })
+	w.stopLeader = func() { cancel(); parts.Wait() }
+}
+
+func (w *world) edit(change func(*store.Tx) error) {
+	if err := w.Store.Update(w.ctx, change); err != nil && w.ctx.Err() == nil {
+		w.t.Errorf("write to the store: %v", err)
+	}
+}
+
+func (w *world) editNode(id string, change func(*api.Node)) {
+	w.edit(func(tx *store.Tx) error {
+		n, ok := tx.Nodes.Get(id)
+		if !ok {
+			return nil
+		}
+		n = api.Clone(n)
+		change(n)
+		return tx.Put(n)
+	})
+}
+
+func (w *world) locked(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+// about returns a duration between half and one and a half times another.
+func (w *world) about(d time.Duration) time.Duration {
+	return d/2 + time.Duration(w.record.intN(int(d)))
+}
+
+func (w *world) take(ctx context.Context, d time.Duration) bool { return notify.Sleep(ctx, w.about(d)) }
+
+// until waits for as long as check returns what is missing, but at most for half an hour.
+func (w *world) until(check func() string) {
+	w.t.Helper()
+	began := time.Now()
+	for missing := check(); missing != ""; missing = check() {
+		if w.t.Failed() || time.Since(began) > 30*time.Minute {
+			w.t.Fatalf("after %s: %s", time.Since(began).Round(time.Second), missing)
+		}
+		time.Sleep(20*time.Millisecond + time.Since(began)/50)
+	}
+}
+
+func (w *world) await(what string, holds func() bool) {
+	w.t.Helper()
+	w.until(func() string {
+		if holds() {
+			return ""
+		}
+		return "not so: " + what
+	})
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// record has the history of a world, and its chance. The store calls it while it is locked itself.
+type record struct {
+	mu    sync.Mutex
+	began time.Time
+	rng   *rand.Rand
+	lines []string
+	// setBack has the volumes that a failover, a restore or a user has ever given other data; true until a
+	// task has started with that.
+	setBack map[string]bool
+}
+
+func (r *record) intN(n int) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.rng.IntN(n)
+}
+
+func (r *record) note(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lines = append(r.lines, fmt.Sprintf("%8.2f ", time.Since(r.began).Seconds())+fmt.Sprintf(format, args...))
+}
+
+func (r *record) allowEarlier(volume string, allow bool) (was, ever bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if was, ever = r.setBack[volume]; ever || allow {
+		r.setBack[volume] = allow
+	}
+	return was, ever
+}
+
+func (r *record) wasSetBack(volume string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, ever := r.setBack[volume]
+	return ever
+}
+
+func (r *record) observe(_ time.Time, _, now api.Object) {
+	switch o := now.(type) {
+	case *api.Task:
+		r.note("  task %.4s of %.4s.%d on %q: %s, wanted %s %s", o.ID, o.ServiceID, o.Slot, o.NodeID, o.Status.State, o.DesiredState, o.Status.Err)
+	case *api.Volume:
+		text := fmt.Sprintf("volume %s %s home=%s created=%t fresh=%t %s", o.Name, o.State, o.Home, o.Created, o.Fresh, o.Problem)
+		for _, c := range o.Copies {
+			text += fmt.Sprintf(" copy(%s complete=%t unwanted=%t)", c.NodeID, !c.At.IsZero(), c.Unwanted)
+		}
+		for _, h := range o.Former {
+			text += fmt.Sprintf(" former(%s moved=%t %s)", h.NodeID, h.Moved, h.Aside)
+		}
+		if op := o.Operation; op != nil {
+			text += fmt.Sprintf(" %s(%s, %s to %s)", op.Kind, op.Phase, op.From, op.To)
+			if op.Phase == api.PhaseArriving && slices.Contains([]api.OperationKind{api.OperationFailover, api.OperationRestore}, op.Kind) {
+				r.allowEarlier(o.Name, true)
+			}
+		} else if o.Outcome != nil && time.Since(o.Outcome.At) < time.Second {
+			text += " outcome: " + o.Outcome.Text
+		}
+		r.note("%s", text)
+	}
+}
