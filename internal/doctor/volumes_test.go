@@ -1,0 +1,63 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+)
+
+func TestVolumes(t *testing.T) {
+	type status = api.VolumeStatus
+	ago := func(d time.Duration) time.Time { return now.Add(-d) }
+	const fine, day = "1 with a home, and nothing overdue", 24 * time.Hour
+	for _, c := range []struct {
+		change func(*status)
+		want   string // in the only finding; "" for none
+	}{
+		{func(*status) {}, fine},
+		{func(v *status) { v.Node = "" }, ""},
+		{func(v *status) { v.Node, v.Problem = "", "it has data on n1 and n2" }, "it has data on n1 and n2"},
+		{func(v *status) { v.Problem, v.Copies[0].At = "node n1 is down", ago(day) }, "node n1 is down"},
+		{func(v *status) { v.Copies = nil }, "should be on 2 nodes, and is on 1"},
+		{func(v *status) { v.Copies[0].Problem = "no space" }, "its last copy to n2 failed: no space"},
+		{func(v *status) { v.Copies[0].At = ago(time.Hour) }, "its copy on n2 is "},
+		{func(v *status) { v.Copies[0].At = time.Time{} }, fine}, // the first transfer may take long
+		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has data of until 2026-01-02 03:04:05 UTC"},
+		{func(v *status) { v.Backup = nil }, "none was ever made of data"},
+		{func(v *status) { v.Backup, v.Services = nil, nil }, fine},
+		{func(v *status) { v.Backup.Problem = "no route" }, "its last backup failed: no route"},
+		{func(v *status) { v.Backup.At = ago(2 * day) }, fine},
+		{func(v *status) { v.Backup.At = ago(3 * day) }, "was last backed up "},
+		{func(v *status) { v.Backup.At, v.Backup.Every = ago(6*day), 0 }, fine},
+		{func(v *status) { v.Backup.At, v.Backup.Every = ago(8*day), 0 }, "was last backed up "},
+		{func(v *status) { v.Backup.At, v.Backup.Every, v.Services = ago(8*day), 0, nil }, fine},
+	} {
+		v := status{
+			Name: "data", Node: "n1", Services: []string{"db"}, WantedCopies: 2, CopyEvery: 5 * time.Minute,
+			Copies: []api.CopyStatus{{Node: "n2", At: ago(time.Minute)}}, Backup: &api.BackupStatus{Every: day, At: ago(time.Hour)},
+		}
+		c.change(&v)
+		var f findings
+		f.volumes([]status{v}, now)
+		if c.want == "" && len(f) == 0 {
+			continue
+		}
+		if ok := c.want == fine; c.want == "" || len(f) != 1 || !strings.Contains(f[0].Text, c.want) || ok != (f[0].Level == OK) || ok != (f[0].Todo == "") {
+			t.Errorf("want %q, got %+v", c.want, f)
+		}
+	}
+}
+
+func TestManyVolumesWithoutBackups(t *testing.T) {
+	var all []api.VolumeStatus
+	for i := range 100 {
+		all = append(all, api.VolumeStatus{Name: fmt.Sprint("v", i), Node: "n1", Services: []string{"db"}, WantedCopies: 1})
+	}
+	var f findings
+	if f.volumes(all, now); len(f) != 1 || !strings.HasSuffix(f[0].Text, "v4, 95 more") {
+		t.Errorf("%+v", f)
+	}
+}

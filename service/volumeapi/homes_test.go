@@ -1,0 +1,143 @@
+package volumeapi_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/clusterapi"
+	"shoal/internal/api"
+	"shoal/internal/control/controltest"
+	"shoal/service/serviceapi"
+	"shoal/service/volumeapi"
+)
+
+func TestWhichVolumesGetHomes(t *testing.T) {
+	oldCluster := func(w *world) { w.editCluster(func(c *api.Cluster) { c.VolumeHomes = false }) }
+	says := func(value string) func(*world) {
+		return func(w *world) {
+			w.editCluster(func(c *api.Cluster) {
+				c.VolumeHomes, c.Spec.Labels = value == "false", map[string]string{api.VolumeHomesLabel: value}
+			})
+		}
+	}
+	oldNode := func(w *world) { w.editNode("node2", older) }
+	perNode := func(w *world) { w.Create(controltest.Spec("cache", mounts("data"), replicas(3))) }
+	data, asks := mounts("data"), mounts("data", "shoal.home=true")
+	readOnly := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true }
+	nfs := func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.DriverConfig = &mount.Driver{Options: map[string]string{"type": "nfs"}}
+	}
+	global := func(s *swarm.ServiceSpec) { s.Mode.Global = &swarm.GlobalService{} }
+	job := func(s *swarm.ServiceSpec) { s.Mode.ReplicatedJob = &swarm.ReplicatedJob{} }
+	for name, c := range map[string]struct {
+		cluster func(*world)
+		spec    []option
+		home    bool
+		refusal string
+	}{
+		"one replica":              {spec: []option{data}, home: true},
+		"no replica":               {spec: []option{data, replicas(0)}, home: true},
+		"replicas":                 {spec: []option{data, replicas(2)}},
+		"replicas that ask":        {spec: []option{asks, replicas(2)}, home: true},
+		"one for each slot":        {spec: []option{mounts("data{{.Task.Slot}}"), replicas(2)}, home: true},
+		"read only":                {spec: []option{data, readOnly}},
+		"refused":                  {spec: []option{mounts("data", "shoal.home=false")}},
+		"job":                      {spec: []option{data, job}},
+		"job that asks":            {spec: []option{asks, job}, home: true},
+		"global":                   {spec: []option{data, global}},
+		"global that asks":         {spec: []option{asks, global}, refusal: "as the service is global"},
+		"share":                    {spec: []option{data, nfs}},
+		"share that asks":          {spec: []option{asks, nfs}, refusal: "as its driver says where its data is"},
+		"per task that asks":       {spec: []option{mounts("{{.Task.ID}}", "shoal.copies=2")}, refusal: "depends on the node or the task"},
+		"bad label":                {spec: []option{mounts("data", "shoal.copies=two")}, refusal: "volume data: label shoal.copies=two"},
+		"old cluster":              {cluster: oldCluster, spec: []option{data}},
+		"old cluster, with copies": {cluster: oldCluster, spec: []option{mounts("data", "shoal.copies=2")}, home: true},
+		"old cluster that asks":    {cluster: says("true"), spec: []option{data}, home: true},
+		"new cluster that refuses": {cluster: says("false"), spec: []option{data}},
+		"older node":               {cluster: oldNode, spec: []option{data}},
+		"older node, asked":        {cluster: oldNode, spec: []option{asks}, refusal: "while node n2 runs an older version"},
+		"used per node":            {cluster: perNode, spec: []option{data}},
+		"used per node, asked":     {cluster: perNode, spec: []option{asks}, refusal: "the replicas of service cache each use the one of their node"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			if c.cluster != nil {
+				c.cluster(w)
+			}
+			id, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("db", c.spec...), "")
+			if got := controltest.ErrorText(err); (got == "") != (c.refusal == "") || !strings.Contains(got, c.refusal) {
+				t.Fatalf("error %q, want %q", got, c.refusal)
+			}
+			if err == nil && c.home != (len(w.Service(id).Homes) > 0) {
+				t.Errorf("homes: %q", w.Service(id).Homes)
+			}
+		})
+	}
+}
+
+func TestHomesInUpdates(t *testing.T) {
+	w := newWorld(t)
+	w.editCluster(func(c *api.Cluster) { c.VolumeHomes = false })
+	s := api.Clone(w.Create(controltest.Spec("db", mounts("old"))))
+	s.Spec.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.Labels = map[string]string{"shoal.of-mine": "1"} // an earlier release took that
+	w.Put(s)
+	w.editCluster(func(c *api.Cluster) { c.VolumeHomes = true })
+	for i, step := range []struct {
+		change []option
+		want   []string
+	}{
+		{[]option{controltest.Image("other")}, nil},
+		{[]option{mounts("new")}, []string{"new"}},
+		{[]option{replicas(3)}, []string{"new"}},
+		{[]option{unmounted, mounts("old", "shoal.home=true"), mounts("new", "shoal.home=false")}, []string{"old"}},
+		{[]option{unmounted, mounts("old")}, []string{"old"}},
+		{[]option{unmounted}, nil},
+	} {
+		s = w.Change(s.ID, func(s *swarm.ServiceSpec) {
+			for _, change := range step.change {
+				change(s)
+			}
+		})
+		if !slices.Equal(s.Homes, step.want) {
+			t.Fatalf("step %d: homes %q, want %q", i, s.Homes, step.want)
+		}
+	}
+}
+
+func TestWarnings(t *testing.T) {
+	w := newWorld(t)
+	db := w.Create(controltest.Spec("db", mounts("data")))
+	if got := volumeapi.Warnings(w.View(), db); got != nil {
+		t.Errorf("alone: %q", got)
+	}
+	w.follow()
+	got := volumeapi.Warnings(w.View(), w.Create(controltest.Spec("web", mounts("data"), replicas(2))))
+	if len(got) != 2 || !strings.Contains(got[0], "all replicas run on one node") || !strings.Contains(got[1], "also written by service db") {
+		t.Errorf("shared: %q", got)
+	}
+}
+
+// A manager of the last release could not read the state, and would place tasks away from their data.
+func TestOlderManager(t *testing.T) {
+	w := newWorld(t)
+	controltest.WithRoot(t, w.Control)
+	w.Create(controltest.Spec("db", mounts("data")))
+	w.editNode("node2", older)
+	for range 2 { // before and after the volume is stored
+		n, _ := w.View().Nodes.Get("node2")
+		spec := n.Spec
+		spec.Role = swarm.NodeRoleManager
+		controltest.WantError(t, clusterapi.UpdateNode(t.Context(), w.Control, n.ID, n.Version, spec), errdefs.IsFailedPrecondition, "volumes with a home, a feature which node n2 does not know")
+		csr, _ := controltest.CertificateRequest(t)
+		_, err := clusterapi.Admit(t.Context(), w.Control, clusterapi.JoinRequest{
+			Token: w.View().Cluster().JoinTokens.Manager, Request: csr, Addr: "10.255.0.9:2377", Features: n.Features,
+		})
+		controltest.WantError(t, err, errdefs.IsFailedPrecondition, "volumes with a home, a feature which the shoal of this machine does not know")
+		w.follow()
+	}
+}

@@ -1,0 +1,146 @@
+package volumeapi_test
+
+import (
+	"encoding/json"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/internal/audit"
+	"shoal/internal/control/controltest"
+	"shoal/service/serviceapi"
+	"shoal/service/volumeapi"
+)
+
+func of(stack string) string { return api.StackLabel + "=" + stack }
+
+// twoStacks has the stacks shop and blog, each with a volume.
+func twoStacks(t *testing.T) *world {
+	w := newWorld(t)
+	w.Create(controltest.Spec("blog_secret", controltest.InStack("blog"), mounts("blog_data", of("blog"), "shoal.copies=2")))
+	w.Create(controltest.Spec("shop_db", controltest.InStack("shop"), mounts("shop_data", of("shop"))))
+	w.follow()
+	return w
+}
+
+func lacks(t *testing.T, what string, value any, texts ...string) {
+	t.Helper()
+	all, err := json.Marshal(value)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range texts {
+		if strings.Contains(string(all), text) {
+			t.Errorf("%s shows %q: %s", what, text, all)
+		}
+	}
+}
+
+func TestTokenSeesItsStack(t *testing.T) {
+	w := twoStacks(t)
+	shop := w.LimitedTo("shop")
+	if all := volumeapi.List(t.Context(), shop, true); len(all) != 1 || all[0].Name != "shop_data" || all[0].Node != "n1" {
+		t.Errorf("list: %+v", all)
+	}
+	_, err := volumeapi.Get(t.Context(), shop, "blog_data", true)
+	controltest.WantError(t, err, errdefs.IsNotFound, "blog_data not found")
+	controltest.WantError(t, volumeapi.Cancel(t.Context(), shop, "blog_data"), errdefs.IsNotFound, "blog_data not found")
+	_, err = volumeapi.Move(t.Context(), shop, api.VolumeMove{Names: []string{"blog_data"}})
+	controltest.WantError(t, err, errdefs.IsNotFound, "blog_data not found")
+
+	w.Create(controltest.Spec("blog_secret2", controltest.InStack("blog"), mounts("blog_cache"), replicas(2)))
+	for _, name := range []string{"blog_data", "blog_cache"} {
+		spec := controltest.Spec("shop_web", controltest.InStack("shop"), mounts(name, of("shop"), "shoal.home=true"))
+		previews, err := serviceapi.Preview(t.Context(), shop, []api.PreviewRequest{{Spec: spec}})
+		if err != nil || previews[0].Refused == "" {
+			t.Fatalf("preview with %s: %+v, %v", name, previews, err)
+		}
+		lacks(t, "a preview", previews, "blog_secret", "n1")
+	}
+}
+
+func TestTokenUsesVolumeOfOtherStack(t *testing.T) {
+	w := twoStacks(t)
+	before := w.volume("blog_data").Labels
+	// Of several services, the first by name counts.
+	app := w.LimitedTo("app", "volume:blog_data")
+	id := controltest.MustCreate(t, app, controltest.Spec("app_dump", controltest.InStack("app"), mounts("blog_data", of("app"), "shoal.copies=1", "shoal.copies.failover=0s")))
+	controltest.MustCreate(t, app, controltest.Spec("app_web", controltest.InStack("app"), mounts("blog_data"), replicas(2)))
+	if w.follow(); !maps.Equal(w.volume("blog_data").Labels, before) {
+		t.Errorf("labels: %v, want %v", w.volume("blog_data").Labels, before)
+	}
+	warnings := serviceapi.Warnings(t.Context(), app, id)
+	if !strings.Contains(strings.Join(warnings, "\n"), "a service of another stack") {
+		t.Errorf("warnings: %q", warnings)
+	}
+	lacks(t, "a warning", warnings, "blog_secret")
+	for _, name := range []string{"app_dump", "app_web"} {
+		lacks(t, "the list", volumeapi.List(t.Context(), app, false), "blog_data")
+		if err := serviceapi.Remove(t.Context(), app, name); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Only its volume is left of stack shop_b, whose names look like those of stack shop.
+func TestTokenAndRemovedStack(t *testing.T) {
+	w := newWorld(t)
+	w.Create(controltest.Spec("shop_b_db", controltest.InStack("shop_b"), mounts("shop_b_data", of("shop_b"))))
+	w.follow()
+	if err := serviceapi.Remove(t.Context(), w.Control, "shop_b_db"); err != nil {
+		t.Fatal(err)
+	}
+	_, err := serviceapi.Create(t.Context(), w.LimitedTo("shop"), controltest.Spec("shop_db", controltest.InStack("shop"), mounts("shop_b_data", of("shop"))), "")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "shop_b_data")
+}
+
+func TestTokenLabelsItsOwnVolume(t *testing.T) {
+	w := newWorld(t)
+	shop := w.LimitedTo("shop")
+	id := controltest.MustCreate(t, shop, controltest.Spec("shop_db", controltest.InStack("shop"), mounts("shop_data")))
+	w.follow()
+	for _, copies := range []string{"2", "3"} {
+		if err := w.ChangeAs(shop, id, func(s *swarm.ServiceSpec) { unmounted(s); mounts("shop_data", of("shop"), "shoal.copies="+copies)(s) }); err != nil {
+			t.Fatal(err)
+		}
+		if w.follow(); w.volume("shop_data").Labels[api.CopiesLabel] != copies {
+			t.Errorf("labels: %v, want %s copies", w.volume("shop_data").Labels, copies)
+		}
+	}
+}
+
+func TestNoSecretIsShown(t *testing.T) {
+	w := newWorld(t)
+	service("db", mounts("data"))(w)
+	r := api.BackupRequest{Force: true, BackupPlan: api.BackupPlan{Passphrase: "hush-passphrase", Every: time.Hour, Target: api.BackupTarget{
+		URL: "s3://bucket/dir", SSHKey: "hush-key", S3AccessKey: "hush-access", S3SecretKey: "hush-secret", S3Token: "hush-token",
+	}}}
+	w.editVolume("data", func(v *api.Volume) { v.Backup = &api.VolumeBackup{Plan: r.BackupPlan} })
+	for _, begin := range []func() (api.Started, error){
+		func() (api.Started, error) { return volumeapi.BackUp(t.Context(), w.Control, "data", r) },
+		func() (api.Started, error) { return volumeapi.Restore(t.Context(), w.Control, "data", r) },
+		func() (api.Started, error) { return volumeapi.Restore(t.Context(), w.Control, "new", r) },
+	} {
+		started, err := begin()
+		if err != nil {
+			t.Fatal(err)
+		}
+		lacks(t, "a status", []any{started, volumeapi.List(t.Context(), w.Control, true), volumeapi.In(w.View())}, "hush")
+		if err := volumeapi.Cancel(t.Context(), w.Control, started.Volumes[0]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	lines, _, err := w.AuditLog(audit.Query{})
+	var log string
+	for _, l := range lines {
+		log += string(l.JSON)
+	}
+	if err != nil || !strings.Contains(log, "backup s3://bucket/dir") || strings.Contains(log, "hush") {
+		t.Errorf("audit log: %s, %v", log, err)
+	}
+}
