@@ -101,7 +101,7 @@ bench-scale: ## measure what changes cost the leader of a large cluster (NODES=4
 		$(GO) test -count=1 -v -timeout 170m -run 'TestScale$$' ./internal/daemon
 
 bench-growth: ## measure whether requests, plans and logs cost more per item the more there are
-	$(GO) test -run '^$$' -bench Growth -benchtime 1x ./cli/compose ./cli/console ./service/serviceapi ./internal/httpapi
+	$(GO) test -run '^$$' -bench Growth -benchtime 1x ./cli/compose ./cli/console ./service/serviceapi ./service/volumes ./internal/httpapi
 
 test-packages: setup ## install this architecture's packages, and the source, on new Debian machines (as root)
 	@scripts/setup.sh mmdebstrap

@@ -1,0 +1,81 @@
+package volumes_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/internal/control/controltest"
+	"shoal/internal/test/growth"
+	"shoal/service/serviceapi"
+	"shoal/service/volumeapi"
+	"shoal/service/volumes"
+)
+
+// crowd returns a cluster of one node with services that run there. Some have a volume each, which lacks
+// the copy that it asks for.
+func crowd(t testing.TB, with, without int) *controltest.World {
+	w := controltest.New(t)
+	w.Upgraded("node1", true)
+	for i := range with + without {
+		id := fmt.Sprint("s", i)
+		s := &api.Service{Meta: api.Meta{ID: id}, Revision: id, Spec: controltest.Spec(id, replicas(1))}
+		if i < with {
+			mounts(id, "shoal.copies=2")(&s.Spec)
+			labels := labelMap("shoal.copies=2")
+			s.Homes = []string{id}
+			w.Put(&api.Volume{Meta: s.Meta, Name: id, Home: "node1", Created: true, Services: []string{id}, Labels: labels, SpecLabels: labels})
+		}
+		w.Put(s, &api.Revision{Meta: s.Meta, ServiceID: id, Spec: s.Spec}, &api.Task{
+			Meta: s.Meta, ServiceID: id, Revision: id, Slot: 1, NodeID: "node1",
+			DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning},
+		})
+	}
+	return w
+}
+
+func planAll(t testing.TB, n int) func() {
+	v := crowd(t, n, 0).View()
+	return func() { volumes.PlanOnce(v) }
+}
+
+// createOne creates a service with a volume, with its warnings.
+func createOne(t testing.TB, w *controltest.World) func() {
+	return func() {
+		s := w.Create(controltest.Spec("new", mounts("new")))
+		volumeapi.Warnings(w.View(), s)
+		if err := serviceapi.Remove(t.Context(), w.Control, s.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestGrowth(t *testing.T) {
+	growth.Check(t, 30, planAll)
+	for what, cost := range map[string]func(n int) func(){
+		"a plan, by services without volumes": func(n int) func() { v := crowd(t, 1, n).View(); return func() { volumes.PlanOnce(v) } },
+		"a new service, by volumes":           func(n int) func() { return createOne(t, crowd(t, n, 0)) },
+	} {
+		if few, many := testing.AllocsPerRun(3, cost(30)), testing.AllocsPerRun(3, cost(300)); many > few*1.25 {
+			t.Errorf("%s: %.0f allocations with 30, %.0f with 300", what, few, many)
+		}
+	}
+}
+
+func BenchmarkPlanGrowth(b *testing.B) { growth.Bench(b, 100, planAll) }
+
+func BenchmarkCrowd(b *testing.B) {
+	for _, size := range [][2]int{{1, 0}, {1000, 0}, {1, 10_000}} {
+		w := crowd(b, size[0], size[1])
+		for what, run := range map[string]func(){"plan": func() { volumes.PlanOnce(w.View()) }, "create": createOne(b, w)} {
+			b.Run(fmt.Sprintf("%s/with=%d/without=%d", what, size[0], size[1]), func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					run()
+				}
+			})
+		}
+	}
+}
