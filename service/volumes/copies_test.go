@@ -111,6 +111,16 @@ func TestFailover(t *testing.T) {
 			w.rest()
 			w.runs("db", "n2")
 		},
+		"by force, after the tasks of removed services have stopped": func(w *world) {
+			w.withCopy(nil)
+			w.create("web", mounts("data"), replicas(8))
+			w.rest()
+			w.removeService("db")
+			w.removeService("web")
+			w.must(w.failOver("data", "", true))
+			w.create("db", mounts("data"))
+			w.rest()
+		},
 		"the copy is damaged, and another takes over": func(w *world) {
 			w.withCopy(nil, "shoal.copies.failover=manual")
 			w.must(w.relabel("data", "shoal.copies=3"))

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"shoal/cluster/store"
 	"shoal/internal/api"
 )
 
@@ -38,6 +39,20 @@ func (u *Use) abandonArrival() {
 	}
 	*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}
 	u.Former = append(u.Former, api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)})
+}
+
+// inUse reports whether tasks may use volumes on a node that is up. Those of a removed service count, too.
+func (s *Survey) inUse(g Group, nodeID string) bool {
+	if !s.Up(nodeID) {
+		return false
+	}
+	names := g.Names()
+	for t := range s.view.Tasks.By(store.ByNode, nodeID) {
+		if atWork(t, nodeID) && slices.ContainsFunc(t.Volumes, func(v api.TaskVolume) bool { return slices.Contains(names, v.Name) }) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return atWork(t, nodeID) }) // some may be older than the home
 }
 
 // isFormer reports whether a node still has the data of its time as the home, under the volume's name.

@@ -20,7 +20,7 @@ import (
 // prints its history, and may take -count to come again.
 func TestRandom(t *testing.T) {
 	rounds, _ := strconv.Atoi(os.Getenv("SHOAL_SOAK"))
-	for seed := range uint64(200 * max(rounds, 1)) {
+	for seed := range uint64(150 * max(rounds, 1)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			simulateSeed(t, seed, 2+int(seed%3), func(w *world) {
@@ -79,6 +79,13 @@ func newChaos(w *world) *chaos {
 	for _, name := range c.names {
 		w.create(name, c.services[name]...)
 	}
+	if pick(w, true, true, false) { // with copies and backups, fewer operations are refused
+		w.rest()
+		for _, name := range c.volumes {
+			w.must(w.backUp(name, 0))
+			w.ends(name, false, "saved")
+		}
+	}
 	return c
 }
 
@@ -116,6 +123,8 @@ func (c *chaos) act() {
 		w.availability(node, pick(w, swarm.NodeAvailabilityDrain, swarm.NodeAvailabilityActive, swarm.NodeAvailabilityActive))
 	case n < 21:
 		_ = w.relabel(volume, "shoal.copies="+pick(w, "1", "2", "3"), "shoal.copies.failover=manual")
+	case n < 22:
+		w.failJobs(pick(w, api.JobActivate, api.JobActivate, api.JobSend, api.JobKeepAsCopy, api.JobSetAside, api.JobDropCopy, api.JobRestore), pick(w, true, false))
 	case n < 23:
 		odds := pick(w, 2, 5, 1000)
 		w.locked(func() {

@@ -49,7 +49,7 @@ func (p *planner) relocate(g Group) {
 		if p.prepared(g, op) && p.send(g, op, false) {
 			g.enter(api.PhaseStopping, p.now)
 		}
-	case p.Up(op.From) && slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return atWork(t, op.From) }):
+	case p.inUse(g, op.From):
 	case op.Kind == api.OperationRestore || p.send(g, op, true):
 		for _, u := range g {
 			u.arrive(p.now, p.now)
@@ -146,8 +146,7 @@ func (u *Use) arrive(now, until time.Time) {
 func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	problem := p.Away(op.To)
 	if p.Up(op.To) {
-		elsewhere := func(t *api.Task) bool { return t.NodeID != op.To && p.Up(t.NodeID) && atWork(t, t.NodeID) }
-		if slices.ContainsFunc(g.tasks(), elsewhere) && !p.due(op.Since, stopTimeout) {
+		if slices.ContainsFunc(g[0].Former, func(h api.FormerHome) bool { return h.Aside == "" && p.inUse(g, h.NodeID) }) && !p.due(op.Since, stopTimeout) {
 			return
 		}
 		job := api.VolumeJob{Kind: api.JobActivate, Volumes: g.jobVolumes(), Until: op.Since, Restored: op.Kind == api.OperationRestore}
