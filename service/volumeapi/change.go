@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -49,6 +50,10 @@ func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use
 // idle returns an error unless a volume is ready, and has no operation.
 func idle(u *volumes.Use) error {
 	switch {
+	case u.Operation != nil && u.Operation.Phase == api.PhaseArriving && u.Problem != "":
+		return refuse("volume %s has not arrived at its new home: %s; %s", u.Name, u.Problem, notArrived(u.Name))
+	case u.Operation != nil && u.Operation.Phase == api.PhaseArriving:
+		return refuse("volume %s is arriving at its new home: try again in a moment", u.Name)
 	case u.Operation != nil:
 		return refuse("volume %s is %s: wait for that, or end it with \"shoal volume cancel %[1]s\"", u.Name, doing[u.Operation.Kind])
 	case u.State == api.VolumeShared:
@@ -59,6 +64,11 @@ func idle(u *volumes.Use) error {
 		return refuse("volume %s is not ready (%s): try again in a moment", u.Name, u.State)
 	}
 	return nil
+}
+
+// notArrived says what can be done about a volume whose new home cannot take its data.
+func notArrived(name string) string {
+	return fmt.Sprintf("if that lasts, \"shoal volume update --home NODE %s\" goes on with the data of an earlier home, and \"shoal volume failover %[1]s\" with another copy", name)
 }
 
 // validName matches what engines accept as the name of a volume, with room for what is set aside.

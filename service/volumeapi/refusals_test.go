@@ -119,6 +119,8 @@ func TestRefusals(t *testing.T) {
 		{move("n2", "log"), in{service("web", mounts("log"), mounts("tmp"))}, "also mounts volume tmp"},
 		{toN2, in{service("web", mounts("data"))}, "written by the services db and web"},
 		{toN2, in{moving}, `is moving: wait for that, or end it with "shoal volume cancel data"`},
+		{toN2, in{operation(api.OperationFailover, api.PhaseArriving)}, "is arriving at its new home"},
+		{toN2, in{operation(api.OperationFailover, api.PhaseArriving), volume(func(v *api.Volume) { v.Problem = "why" })}, "why; if that lasts, "},
 		{toN2, in{volume(func(v *api.Volume) { v.State = api.VolumeShared })}, "needs no home"},
 		{toN2, in{volume(func(v *api.Volume) { v.State = api.VolumeLocating })}, "try again in a moment"},
 		{toN2, in{volume(func(v *api.Volume) { v.State, v.Problem = api.VolumeLocating, "why" })}, "has no home: why"},

@@ -119,6 +119,9 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	switch op := u.Operation; {
 	case op != nil:
 		s.State, s.Operation = doing[op.Kind], &api.OperationStatus{ID: op.ID, Kind: op.Kind, Phase: op.Phase, Node: survey.NodeName(op.To)}
+		if op.Phase == api.PhaseArriving && u.Problem != "" {
+			s.Problem += "; " + notArrived(u.Name)
+		}
 	case u.State != api.VolumeReady:
 	case u.Home == "":
 		s.State = "empty"

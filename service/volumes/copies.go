@@ -215,6 +215,9 @@ func (s *Survey) BestCopy(g Group) (nodeID string) {
 // FailOver changes the volumes of a group so that the copies on a node take the place of their home.
 func (s *Survey) FailOver(g Group, nodeID, id string, now time.Time) {
 	from, at := g[0].Home, g.CopiedAt(nodeID)
+	if op := g[0].Operation; op != nil && op.Phase == api.PhaseArriving {
+		from = op.From // the present home has never had the data
+	}
 	until, what := now, "the failover from "+s.NodeName(from)
 	if since, down := s.downSince(from); down && !since.IsZero() {
 		until, what = since, s.NodeName(from)+" was lost"

@@ -136,13 +136,17 @@ func TestFailover(t *testing.T) {
 			w.reconnect("n1")
 			w.rest()
 		},
-		"the copy is damaged, and so is the backup": func(w *world) {
+		"the copies are damaged, and so is the backup": func(w *world) {
 			w.withCopy(nil, "shoal.copies.failover=manual")
-			w.removeByHand("n2", copyPrefix+"data")
+			w.must(w.relabel("data", "shoal.copies=3"))
+			w.copied("data", "n2", "n3")
 			w.lose("n1")
-			time.Sleep(time.Minute)
-			w.must(w.failOver("data", "n2", false))
-			w.await("the volume has the reason", func() bool { return w.volume("data").Problem != "" })
+			for _, id := range []string{"n2", "n3"} {
+				w.removeByHand(id, copyPrefix+"data")
+				time.Sleep(time.Minute)
+				w.must(w.failOver("data", id, false))
+				w.await("the volume has the reason", func() bool { return w.volume("data").Problem != "" })
+			}
 			w.must(w.restore("data", api.BackupRequest{Force: true}))
 			w.ends("data", true, "no such backup")
 			w.never("db")
