@@ -20,6 +20,9 @@ type pin struct {
 	volumes []*api.Volume
 	name    string // of the volume that decides the node
 	nodeID  string // where tasks have to be; "" for anywhere
+	// nodeIDs has the node of each volume whose data was found. They count for tasks that have a node, also
+	// while others wait: on any other one, these would use data that is not the volume's any more.
+	nodeIDs []string
 	// wait is set if no task may get a node, and why is the reason if that is more than a moment.
 	wait bool
 	why  string
@@ -45,7 +48,7 @@ func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p 
 		}
 	}
 	if p.wait {
-		p.nodeID = "" // tasks that run stay where they are
+		p.nodeID = ""
 	}
 	return p
 }
@@ -72,6 +75,9 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 		p.prepare = op.Phase == api.PhasePreparing
 	case nodeID == "":
 		waitFor("is being restored")
+	}
+	if nodeID != "" && vol.State == api.VolumeReady {
+		p.nodeIDs = append(p.nodeIDs, nodeID)
 	}
 	switch {
 	case nodeID == "" || nodeID == p.nodeID:
@@ -119,7 +125,8 @@ func (p *planner) withData(t *task) bool {
 	if pin.prepare && t.Iteration != nil && t.DesiredState == swarm.TaskStateRunning {
 		return true
 	}
-	return (pin.nodeID == "" || pin.nodeID == t.NodeID) && (!pin.hold || t.DesiredState != swarm.TaskStateRunning) && !pin.preparedInVain(t.Task)
+	away := slices.ContainsFunc(pin.nodeIDs, func(id string) bool { return id != t.NodeID })
+	return !away && (!pin.hold || t.DesiredState != swarm.TaskStateRunning) && !pin.preparedInVain(t.Task)
 }
 
 // preparedInVain reports whether a task got ready for data that does not arrive any more. Its node has not
@@ -137,7 +144,8 @@ func (p *planner) mayOutlast(t *task) bool { return p.withData(t) || p.pin(t).pr
 
 // heldByVolumes reports whether a task must not run yet, and takes it back if it was told to before it had a node.
 func (p *planner) heldByVolumes(t *task) bool {
-	held := p.pin(t).hold
+	pin := p.pin(t)
+	held := pin.hold || pin.wait && t.NodeID != ""
 	if held && t.NodeID == "" && t.DesiredState == swarm.TaskStateRunning {
 		t.edit().DesiredState, t.edit().StartBy = swarm.TaskStateReady, time.Time{}
 	}

@@ -111,11 +111,13 @@ func (n *node) checkStart(c *container) {
 			continue
 		}
 		w.record.note("%s starts %s with %v in %s", n.id, c.service, d.data, m.Name)
-		earlier := w.record.wasSetBack(m.Name)
-		if v.Home == n.id && (v.Operation == nil || v.Operation.Phase != api.PhaseArriving) {
+		earlier, arriving := w.record.wasSetBack(m.Name), v.Operation != nil && v.Operation.Phase == api.PhaseArriving
+		if v.Home == n.id && !arriving {
 			earlier, _ = w.record.allowEarlier(m.Name, false)
 		}
 		switch {
+		case v.Home != n.id && !arriving && !c.cutOff:
+			w.violation("%s starts on %s, and the home of volume %s is %q", c.service, n.id, m.Name, v.Home)
 		case d.torn:
 			w.violation("%s starts on %s with a part of volume %s", c.service, n.id, m.Name)
 		case d.data == nil && latest != nil:

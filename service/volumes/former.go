@@ -13,7 +13,13 @@ import (
 func (u *Use) changeHome(nodeID string, until time.Time, moved bool) {
 	v := u.Edit()
 	// If the next home was one before, that data is the volume's again, or is set aside as other data arrives.
-	v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == "" })
+	// The node may have done that already, without the leader knowing: tidy finds out.
+	v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Moved })
+	for i, h := range v.Former {
+		if h.NodeID == nodeID && h.Aside == "" {
+			v.Former[i].Aside = api.AsideName(v.Name, h.Until)
+		}
+	}
 	if v.Home == "" || v.Home == nodeID {
 		v.Home = nodeID
 		return

@@ -155,21 +155,18 @@ func (u *Use) hasCopy() bool {
 	return slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return !c.At.IsZero() && !c.Unwanted })
 }
 
-// confirm asks the home whether it has the volume, after a task that ended before it was seen running.
+// confirm asks the home whether the volume has data: a task may end before it is seen running.
 func (p *planner) confirm(u *Use) {
-	if u.Created || u.Operation != nil || !p.Up(u.Home) {
+	if u.Created || u.Operation != nil || !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, u.Home) }) {
 		return
 	}
-	var last *api.Task
+	var last time.Time // each task is a reason to ask again
 	for _, t := range u.Tasks {
-		if c := t.Status.ContainerStatus; t.NodeID == u.Home && ended(t) && c != nil && c.ContainerID != "" && (last == nil || t.CreatedAt.After(last.CreatedAt)) {
-			last = t
+		if t.NodeID == u.Home && t.UpdatedAt.After(last) {
+			last = t.UpdatedAt
 		}
 	}
-	if last == nil {
-		return
-	}
-	if facts, _ := p.ask(u.Home, u.Name, lookAgain, "confirm", last.ID); facts[u.Home].HasData {
+	if facts, _ := p.ask(u.Home, u.Name, lookAgain, "confirm", stamp(last)); facts[u.Home].HasData {
 		u.Edit().Created = true
 	}
 }

@@ -251,6 +251,15 @@ func TestSeveralVolumes(t *testing.T) {
 			w.runs("db", "n1")
 			w.rest()
 		},
+		"one gets another home": func(w *world) {
+			w.deploy("db", "n1", mounts("data"), mounts("log"))
+			w.plant("n2", "log")
+			w.must(w.setHome("log", "n2", false))
+			w.waits("db", "brings them together")
+			w.never("db")
+			w.must(w.move("data", "n2"))
+			w.rest()
+		},
 		"one for each slot": func(w *world) {
 			w.create("db", mounts("data{{.Task.Slot}}"), replicas(3))
 			w.runs("db", "n1", "n2", "n3")

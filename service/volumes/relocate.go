@@ -198,6 +198,7 @@ func (g Group) Fail(why string, now time.Time) {
 		v, op := u.Edit(), u.Operation
 		if op.Phase == api.PhaseArriving {
 			u.abandonArrival()
+			v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == op.From && h.Aside == "" })
 			u.changeHome(op.From, now, false)
 		}
 		if v.Home == "" {

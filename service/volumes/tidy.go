@@ -71,7 +71,10 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 			return h, false
 		}
 	case !u.Fresh || len(u.Users) == 0:
-		return h, p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobDelete}, stamp(h.Until)) == nil
+		if p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobDelete}, stamp(h.Until)) != nil {
+			u.editCopy(h.NodeID).Unwanted = true // the data may have become one while more copies were wanted
+			return h, false
+		}
 	}
 	return h, true
 }
