@@ -90,7 +90,8 @@ func (w *world) leftover(u *volumes.Use) string {
 		for name, d := range n.dirs {
 			switch {
 			case name == u.Name && d.data != nil && id != u.Home && !listed(""),
-				name == copyPrefix+u.Name && !copied, name == restorePrefix+u.Name && !copied,
+				name == copyPrefix+u.Name && !copied && !listed(""), // a former home may keep its data as one
+				name == restorePrefix+u.Name && !copied,
 				strings.HasPrefix(name, u.Name+".until-") && !listed(name):
 				return id + " still has " + name
 			}
