@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -32,7 +33,7 @@ func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use
 	if _, visible := v.Volumes.One(store.ByName, name); visible && survey.Volume(name) != nil {
 		return survey.Volume(name), nil
 	}
-	for svc := range v.Services.All() {
+	for svc := range v.Services.By(store.ByVolume, name) {
 		for _, m := range api.VolumeMounts(svc.ID, &svc.Spec, 1) {
 			switch {
 			case m.Name != name:
@@ -49,6 +50,10 @@ func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use
 // idle returns an error unless a volume is ready, and has no operation.
 func idle(u *volumes.Use) error {
 	switch {
+	case u.Operation != nil && u.Operation.Phase == api.PhaseArriving && u.Problem != "":
+		return refuse("volume %s has not arrived at its new home: %s; %s", u.Name, u.Problem, notArrived(u.Name))
+	case u.Operation != nil && u.Operation.Phase == api.PhaseArriving:
+		return refuse("volume %s is arriving at its new home: try again in a moment", u.Name)
 	case u.Operation != nil:
 		return refuse("volume %s is %s: wait for that, or end it with \"shoal volume cancel %[1]s\"", u.Name, doing[u.Operation.Kind])
 	case u.State == api.VolumeShared:
@@ -59,6 +64,11 @@ func idle(u *volumes.Use) error {
 		return refuse("volume %s is not ready (%s): try again in a moment", u.Name, u.State)
 	}
 	return nil
+}
+
+// notArrived says what can be done about a volume whose new home cannot take its data.
+func notArrived(name string) string {
+	return fmt.Sprintf("if that lasts, \"shoal volume update --home NODE %s\" goes on with the data of an earlier home, and \"shoal volume failover %[1]s\" with another copy", name)
 }
 
 // validName matches what engines accept as the name of a volume, with room for what is set aside.
@@ -72,7 +82,7 @@ func findOrAdd(v *store.View, survey *volumes.Survey, name string) (*volumes.Use
 	if !validName.MatchString(name) {
 		return nil, control.Invalid("volume name %q: must be 2 to 200 letters, digits, dots, dashes or underscores, and begin with a letter or digit", name)
 	}
-	return survey.Add(name), mayGetHome(v, name, "")
+	return survey.Add(name), mayGetHome(v, name, nil)
 }
 
 // findNode returns a node that can work with volumes now.
