@@ -51,7 +51,10 @@ func Commands() []command.Spec {
 		{Name: "cancel", Args: "VOLUME [VOLUME...]", Usage: "End the move, backup or restore of one or more volumes", Arity: command.AtLeastOne, Run: runCancel},
 		{
 			Name: "rm", Aliases: []string{"remove"}, Args: "VOLUME [VOLUME...]", Usage: "Delete one or more volumes that no service mounts, with their copies", Arity: command.AtLeastOne, Run: runRemove,
-			Flags: flags.Set{flags.Bool("force", "f", "Leave behind what nodes have that cannot delete it now")},
+			Flags: flags.Set{
+				flags.Bool("force", "f", "Leave behind what nodes have that cannot delete it now"),
+				flags.Bool("keep-data", "", "Delete only the copies: its home keeps the data, as a volume of that node"),
+			},
 		},
 	}
 }
@@ -103,7 +106,7 @@ func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error {
 		remove := func() error {
-			return cli.Ask(ctx, http.MethodDelete, fmt.Sprintf("%s?force=%t", pathOf(name), in.Bool("force")), nil, nil)
+			return cli.Ask(ctx, http.MethodDelete, fmt.Sprintf("%s?force=%t&keep-data=%t", pathOf(name), in.Bool("force"), in.Bool("keep-data")), nil, nil)
 		}
 		if err := remove(); err != nil {
 			return err

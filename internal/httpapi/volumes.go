@@ -37,5 +37,13 @@ func (s *server) volumeRemove(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	return done(w, volumeapi.Remove(r.Context(), r.control, r.named(), force))
+	keepData, err := r.flag("keep-data")
+	if err != nil {
+		return err
+	}
+	remove := volumeapi.Remove
+	if keepData {
+		remove = volumeapi.Forget
+	}
+	return done(w, remove(r.Context(), r.control, r.named(), force))
 }

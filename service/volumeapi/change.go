@@ -204,6 +204,15 @@ func Cancel(ctx context.Context, c *control.Control, name string) error {
 // Remove has the data of a volume deleted, with its copies. With force, it is forgotten at once if a node
 // with such data cannot be reached. Backups stay.
 func Remove(ctx context.Context, c *control.Control, name string, force bool) error {
+	return remove(ctx, c, name, force, false)
+}
+
+// Forget is like Remove, but the home keeps the data, as a volume of that node alone.
+func Forget(ctx context.Context, c *control.Control, name string, force bool) error {
+	return remove(ctx, c, name, force, true)
+}
+
+func remove(ctx context.Context, c *control.Control, name string, force, keepData bool) error {
 	return c.Update(ctx, func(tx *store.Tx) error {
 		survey := volumes.NewSurvey(&tx.View)
 		u, err := find(c, survey, name)
@@ -216,6 +225,13 @@ func Remove(ctx context.Context, c *control.Control, name string, force bool) er
 			return idle(u)
 		case force && (u.State == api.VolumeRemoving && u.Problem != "" || u.Operation != nil):
 			return tx.Delete(api.KindVolume, u.ID)
+		case !keepData || u.Home == "":
+		case u.State == api.VolumeRemoving:
+			return refuse("the data of volume %s is being deleted already", name)
+		case !survey.Up(u.Home):
+			return refuse("%s, so the copies of volume %s may be all that is left: fail over first, or wait for it", survey.Away(u.Home), name)
+		default:
+			u.Edit().Home = ""
 		}
 		u.Edit().State = api.VolumeRemoving
 		return u.Put(tx)

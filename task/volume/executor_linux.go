@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"shoal/internal/api"
+	"shoal/internal/atomicfile"
 	"shoal/task"
 )
 
@@ -25,7 +26,7 @@ type Executor struct {
 func (e Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignment) (id, warning string, err error) {
 	var notes []string
 	for _, v := range a.Task.Volumes {
-		if err := e.expect(ctx, v, s.Node.Description.Hostname); err != nil {
+		if err := e.expect(ctx, v, a, s.Node.Description.Hostname); err != nil {
 			return "", "", err
 		}
 		if v.Notice != "" {
@@ -39,21 +40,37 @@ func (e Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignmen
 	return id, strings.Join(notes, "; "), err
 }
 
-func (e Executor) expect(ctx context.Context, want api.TaskVolume, node string) error {
-	if want.Arriving {
-		return nil
-	}
+func (e Executor) expect(ctx context.Context, want api.TaskVolume, a *api.Assignment, node string) error {
 	found, err := e.Engine.Volume(ctx, want.Name)
 	v, missing := local{found, want.Name}, errdefs.IsNotFound(err)
 	switch {
 	case err != nil && !missing:
 		return err
+	case want.Arriving && missing:
+		return e.reserve(ctx, want.Name, a)
+	case want.Arriving:
 	case want.Expected && (missing || v.left()):
 		return errors.New(api.VolumeMissing(want.Name, node))
 	case !missing && exists(v.beside(leftFile)):
 		return v.forgetLeft()
 	}
 	return nil
+}
+
+// reserve creates the volume that the engine would create for a container, but as one without data: that may
+// never arrive.
+func (e Executor) reserve(ctx context.Context, name string, a *api.Assignment) error {
+	var labels map[string]string
+	for _, m := range api.VolumeMounts(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot) {
+		if m.Name == name {
+			labels = m.Labels
+		}
+	}
+	made, err := e.Engine.CreateVolume(ctx, name, labels)
+	if v := (local{made, name}); err == nil && !exists(v.beside(arrivedFile)) {
+		return atomicfile.Write(v.beside(leftFile), nil, 0o600)
+	}
+	return err
 }
 
 // withoutImageData keeps the engine from filling the volumes whose data is yet to arrive with what the

@@ -143,13 +143,16 @@ func TestExecutor(t *testing.T) {
 		}
 	}
 	gone("without the volume")
+	_, err := create(api.TaskVolume{Arriving: true})
+	must(t, err)
+	gone("after a restore that was canceled")
 
 	e.put("a2", "data")
 	if warning, err := create(api.TaskVolume{Expected: true, Notice: "a copy"}); err != nil || warning != api.DataNotice+"volume a2 is a copy" {
 		t.Errorf("with data: %q, %v", warning, err)
 	}
 	e.stopped["a2"] = true
-	_, err := run(t, a, api.VolumeJob{Kind: api.JobDelete}, "a2")
+	_, err = run(t, a, api.VolumeJob{Kind: api.JobDelete}, "a2")
 	must(t, err)
 	gone("with the empty volume that a stopped container keeps")
 

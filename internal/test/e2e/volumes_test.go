@@ -91,8 +91,12 @@ func TestVolumes(t *testing.T) {
 
 	refused(t, m.Shoal("volume", "rm", "shop_data"), "in use by service shop_db")
 	testbed.Must(t, m.Shoal("stack", "rm", "--detach=false", "shop"))
-	testbed.Must(t, m.Shoal("volume", "rm", "shop_data", "shop_wal"))
-	hasNoData(t, b)
+	testbed.Must(t, m.Shoal("volume", "rm", "shop_data"))
+	testbed.Must(t, m.Shoal("volume", "rm", "--keep-data", "shop_wal"))
+	hasNoData(t, b, "shop_wal")
+	if _, err := os.Stat(volumeFile(b, "shop_wal", "log")); err != nil {
+		t.Errorf("with --keep-data: %v", err)
+	}
 	hasNoData(t, a, back.Former[0].Volume, strings.Replace(back.Former[0].Volume, "shop_data", "shop_wal", 1))
 	if left := testbed.Must(t, m.Shoal("volume", "ls", "-q")); strings.TrimSpace(left) != "" {
 		t.Errorf("volumes are left: %s", left)
