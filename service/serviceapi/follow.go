@@ -29,8 +29,9 @@ const (
 	registryTimeout = 30 * time.Second
 	// A registry that answers 429 is left alone for as long as it asks, within these bounds.
 	leastBusy, mostBusy = 15 * time.Minute, 24 * time.Hour
-	// maxSkipped is how many images that were rolled back a service remembers.
-	maxSkipped = 20
+	// maxSkipped is how many images that were rolled back a service remembers. It tries only the latest
+	// maxTried versions, so it forgets none of these.
+	maxSkipped, maxTried = 20, 3
 )
 
 // Registries tell what is new. An error with a method RetryAfter says that one is asked too often.
@@ -144,19 +145,41 @@ func (f *follower) round(ctx context.Context, services []*api.Service) {
 	}
 }
 
-// mayFollow reports whether a service is free for an update: none is under way, and no new version is being tried.
+// mayFollow reports whether a service is free for an update: none is under way, and no new version is being
+// tried. A user's update that is paused has a broken spec, which the next one would spread.
 func mayFollow(v *store.View, s *api.Service) bool {
-	_, hasCanary := v.Services.One(store.ByCanary, s.Spec.Name)
-	u := s.UpdateStatus
-	return !hasCanary && s.Spec.Labels[api.CanaryOfLabel] == "" && !s.Settings().Stopped &&
-		(u == nil || u.State != swarm.UpdateStateUpdating && u.State != swarm.UpdateStateRollbackStarted)
+	if _, hasCanary := v.Services.One(store.ByCanary, s.Spec.Name); hasCanary || s.Spec.Labels[api.CanaryOfLabel] != "" || s.Settings().Stopped {
+		return false
+	}
+	switch u := cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}); u.State {
+	case swarm.UpdateStateUpdating, swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused:
+		return false
+	case swarm.UpdateStatePaused:
+		return s.Previous != nil && onlyImageDiffers(*s.Previous, &s.Spec)
+	}
+	return true
+}
+
+func onlyImageDiffers(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {
+	was = specs.Copy(was)
+	was.TaskTemplate.ContainerSpec.Image = is.TaskTemplate.ContainerSpec.Image
+	return specs.Same(&was, is)
+}
+
+// givenUp reports whether a service has gone back from the image that it got last. A deployment of the same
+// tag without a digest has not.
+func givenUp(s *api.Service) bool {
+	image, last := s.Spec.TaskTemplate.ContainerSpec.Image, cmp.Or(s.Followed, &api.Followed{}).Last
+	name, _, _ := strings.Cut(last, "@")
+	rolledBack := s.UpdateStatus != nil && strings.HasPrefix(string(s.UpdateStatus.State), "rollback_")
+	return last != "" && !sameImage(last, image) && (rolledBack || !sameImage(name, image))
 }
 
 // follow gives a service the newest image that it has not been rolled back from, with the rights of who asked for that.
 func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) error {
-	image, was := s.Spec.TaskTemplate.ContainerSpec.Image, cmp.Or(s.Followed, &api.Followed{})
+	was := cmp.Or(s.Followed, &api.Followed{})
 	skipped := was.Skipped
-	if was.Last != "" && !sameImage(was.Last, image) && !slices.Contains(skipped, was.Last) {
+	if givenUp(s) && !slices.Contains(skipped, was.Last) {
 		skipped = append(slices.Clone(skipped[max(0, len(skipped)+1-maxSkipped):]), was.Last)
 	}
 	next, err := f.newest(ctx, s, skipped, fresh)
@@ -170,7 +193,7 @@ func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) 
 		err = changeService(ctx, by, &change{ref: s.ID, UpdateRequest: UpdateRequest{Version: s.Version, Spec: spec}, followed: &api.Followed{Last: next, Skipped: skipped}})
 	}
 	if err != nil {
-		return fmt.Errorf("update to %s: %w", specs.ImageName(next), err)
+		return fmt.Errorf("update to %s: %w", next, err)
 	}
 	f.c.Log.Info("a service follows its image", zap.String("service", s.Spec.Name), zap.String("image", next))
 	return nil
@@ -189,6 +212,7 @@ func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string,
 			return "", err
 		}
 		tags = versions.Newer(tag, all)
+		tags = tags[:min(len(tags), maxTried)]
 	}
 	for _, tag := range tags {
 		name := repository + ":" + tag
@@ -207,11 +231,7 @@ func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string,
 }
 
 // sameImage reports whether two references have the same name and digest, however they are written.
-func sameImage(a, b string) bool {
-	_, digestA, _ := strings.Cut(a, "@")
-	_, digestB, _ := strings.Cut(b, "@")
-	return digestA == digestB && specs.ImageName(a) == specs.ImageName(b)
-}
+func sameImage(a, b string) bool { return specs.ImageName(a) == specs.ImageName(b) }
 
 // ask returns the registry's answer about something, unless there is one from fresh on.
 func (f *follower) ask(about string, logins []string, fresh time.Time, request func() ([]string, error)) ([]string, error) {
@@ -262,7 +282,7 @@ func followNotes(s *api.Service) (notes []string) {
 	if f.Problem != "" {
 		notes = append(notes, "it cannot follow its image: "+f.Problem)
 	}
-	if f.Last != "" && !sameImage(f.Last, s.Spec.TaskTemplate.ContainerSpec.Image) {
+	if givenUp(s) {
 		notes = append(notes, fmt.Sprintf("it does not go to %s again by itself, as that was rolled back or replaced", f.Last))
 	}
 	return notes

@@ -3,6 +3,7 @@ package serviceapi_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -192,4 +193,35 @@ func TestFollowRefused(t *testing.T) {
 		_, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("web", controltest.Image(c[0]), controltest.InStack("shop", c[1], c[2])), "")
 		controltest.WantError(t, err, errdefs.IsInvalidArgument, want)
 	}
+}
+
+// TestFollowGivesUp: a service that fails with every later version is not updated forever.
+func TestFollowGivesUp(t *testing.T) {
+	withRegistry(t, func(r *registry) {
+		id := r.Create(following("shop_a", "^1.4")).ID
+		for i := range 30 {
+			r.push(fmt.Sprintf("1.5.%d", i), "b")
+		}
+		for _, tag := range []string{"1.5.29", "1.5.28", "1.5.27"} {
+			r.after(10*time.Minute, id, tag, "b")
+			r.rollBack(id)
+		}
+		r.after(time.Hour, id, "1.4.2", "a")
+	})
+}
+
+// TestFollowAndUsers: a user's broken update is not spread, and a deployment without a digest is no rollback.
+func TestFollowAndUsers(t *testing.T) {
+	withRegistry(t, func(r *registry) {
+		id := r.Create(following("shop_a", "digest")).ID
+		r.push("1.4.2", "b")
+		r.after(time.Minute, id, "1.4.2", "b")
+		r.Change(id, controltest.Image("app:1.4.2"))
+		r.after(time.Minute, id, "1.4.2", "b")
+		broken := api.Clone(r.Change(id, func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Env = []string{"BROKEN=1"} }))
+		broken.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+		r.Put(broken)
+		r.push("1.4.2", "c")
+		r.after(time.Hour, id, "1.4.2", "b")
+	})
 }

@@ -31,7 +31,7 @@ func ImageOf(spec *swarm.ServiceSpec) string {
 	return ImageName(spec.TaskTemplate.ContainerSpec.Image)
 }
 
-// ImageName returns an image without tag and digest.
+// ImageName is ImageOf for a reference. It keeps a digest.
 func ImageName(image string) string {
 	if ref, err := reference.ParseAnyReference(image); err == nil {
 		if named, ok := ref.(reference.Named); ok {
