@@ -331,6 +331,9 @@ func observed(in *container.InspectResponse) *task.Container {
 	}
 	if st.Health != nil {
 		c.Health, c.HealthOutput = health(st.Health.Status), lastHealthOutput(st.Health.Log)
+		if c.Health == task.Unhealthy && lastCheckFrozen(st.Health.Log) {
+			c.Health = task.Starting // nothing is known until the next check
+		}
 	}
 	c.Ports, c.Exposed = hostPorts(in), exposedPort(in.Config)
 	return c
@@ -366,6 +369,16 @@ const maxComplaint = 200
 // notRun begins the output of a health check that the engine could not start, such as one in a
 // container that it was killing as unhealthy already.
 const notRun = "OCI runtime exec failed"
+
+// lastCheckFrozen reports whether the last health check could not run because the container was frozen, as for
+// a copy of its volume. The words are runc's.
+func lastCheckFrozen(log []*container.HealthcheckResult) bool {
+	if len(log) == 0 || log[len(log)-1] == nil {
+		return false
+	}
+	last := log[len(log)-1].Output
+	return strings.HasPrefix(last, notRun) && strings.Contains(last, "paused container")
+}
 
 // lastHealthOutput returns the last line of output of the last failed health check: there most
 // programs state the problem.

@@ -130,6 +130,19 @@ func TestListedHealth(t *testing.T) {
 	}
 }
 
+// TestFrozenIsNotUnhealthy: checks that fall into the pause of a copy say nothing about a task.
+func TestFrozenIsNotUnhealthy(t *testing.T) {
+	const frozen = "OCI runtime exec failed: exec failed: cannot exec in a paused container (use --ignore-paused to override): unknown" // runc 1.1.5
+	for last, want := range map[string]task.Health{frozen: task.Starting, "no database": task.Unhealthy} {
+		log := []*container.HealthcheckResult{{ExitCode: -1, Output: frozen}, {ExitCode: -1, Output: last}}
+		state := &container.State{Status: container.StateRunning, Health: &container.Health{Status: container.Unhealthy, Log: log}}
+		in := &container.InspectResponse{ContainerJSONBase: &container.ContainerJSONBase{State: state}, Config: &container.Config{}}
+		if got := observed(in).Health; got != want {
+			t.Errorf("after %q: %q, want %q", last, got, want)
+		}
+	}
+}
+
 func TestComplaint(t *testing.T) {
 	run := func(code int, output string) *container.HealthcheckResult {
 		return &container.HealthcheckResult{ExitCode: code, Output: output}
