@@ -47,6 +47,8 @@ const (
 	copyGrace = 5 * time.Minute
 	// followGrace outlasts the outages and limits of registries.
 	followGrace = time.Hour
+	// failoverShown is how long a failover is news.
+	failoverShown = time.Hour
 	// A disk is full from diskFull percent on, and until it is below diskFine again.
 	diskFull, diskFine = 90, 85
 )
@@ -223,13 +225,12 @@ func (f facts) ofVolume(v api.VolumeStatus) (all []condition) {
 			break
 		}
 	}
-	// It lasts for as long as a node has data that nobody has looked at.
-	if o := v.Outcome; len(v.Former) > 0 {
-		c := condition{Alert: api.Alert{Kind: kindFailover, Name: v.Name}, lingers: true}
-		if o != nil && o.Kind == api.OperationFailover && !o.Failed {
-			c = condition{Alert: alert(kindFailover, v.Name, "volume "+v.Name+" has failed over to "+v.Node, "its data is "+v.Notice, inspect), happened: o.At}
-			c.Occasion = o.ID
-		}
+	switch at := v.FailedOverAt; {
+	case v.Operation != nil && v.Problem != "":
+		all = append(all, condition{Alert: alert(kindFailover, v.Name, "the data of volume "+v.Name+" does not arrive on "+v.Node, v.Problem, inspect), grace: nodeGrace})
+	case !at.IsZero() && (len(v.Former) > 0 || f.now.Sub(at) < failoverShown): // while a node has data that nobody has looked at
+		c := condition{Alert: alert(kindFailover, v.Name, "volume "+v.Name+" has failed over to "+v.Node, v.Notice, inspect), happened: at}
+		c.Occasion, c.lingers = at.UTC().Format(time.RFC3339Nano), f.now.Sub(at) >= failoverShown
 		all = append(all, c)
 	}
 	return all

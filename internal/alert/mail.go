@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/mail"
 	"net/smtp"
+	"net/textproto"
 	"net/url"
 	"strings"
 	"time"
@@ -92,6 +93,9 @@ func submit(c *smtp.Client, from *mail.Address, r api.ReceiverSpec, m api.AlertM
 		return err
 	}
 	if err := w.Close(); err != nil {
+		if answer := new(textproto.Error); errors.As(err, &answer) && answer.Code >= 500 {
+			return contentError{err}
+		}
 		return err
 	}
 	_ = c.Quit() // the server has the message

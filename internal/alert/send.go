@@ -13,6 +13,7 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -120,6 +121,17 @@ func post(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertMessa
 	if answer.StatusCode < http.StatusBadRequest {
 		return fmt.Errorf("%s: use the URL that it leads to", answer.Status)
 	}
+	err = refusal(answer, to)
+	if slices.Contains([]int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}, answer.StatusCode) {
+		return contentError{err}
+	}
+	return err
+}
+
+// contentError says that a receiver may accept another message, but never this one.
+type contentError struct{ error }
+
+func refusal(answer *http.Response, to *url.URL) error {
 	said, _ := io.ReadAll(io.LimitReader(answer.Body, maxReason))
 	text := strings.Join(strings.Fields(strings.ToValidUTF8(string(said), "")), " ")
 	if text == "" || strings.HasPrefix(text, "<") || len(to.Path) > 1 && strings.Contains(text, to.Path) { // a page, or the URL again

@@ -39,6 +39,8 @@ func wording(title string, m api.AlertMessage) (subject, body string) {
 		subject = m.Firing[0].Summary
 	case len(m.Resolved) > 0:
 		subject, others = "over: "+m.Resolved[0].Summary, len(m.Resolved)+m.MoreResolved-1
+	case !m.Test:
+		subject, lines = "a message was refused", append(lines, `"shoal doctor" and "shoal ui" show what is wrong`)
 	default:
 		subject, lines = "test", []string{"Messages about this cluster arrive here."}
 	}

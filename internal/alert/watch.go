@@ -2,6 +2,7 @@ package alert
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -150,6 +151,10 @@ func afterAttempt(r *api.Receiver, accepted string, err error) *api.Receiver {
 	case err == nil:
 		next.Queue = slices.DeleteFunc(slices.Clone(r.Queue), func(m api.AlertMessage) bool { return m.ID == accepted })
 		next.SentAt, next.Problem = time.Now().UTC(), ""
+	case errors.As(err, new(contentError)) && len(r.Queue) > 0 && len(r.Queue[0].Firing)+len(r.Queue[0].Resolved) > 0:
+		// It would hold up all later ones, so it only says that there was something.
+		m := r.Queue[0]
+		next.Problem, next.Queue = err.Error(), slices.Concat([]api.AlertMessage{{ID: api.NewID(), At: m.At, Lost: m.Lost + 1}}, r.Queue[1:])
 	case r.Problem == err.Error():
 		return nil
 	default:

@@ -79,6 +79,8 @@ func (w *world) send(_ context.Context, _ api.ReceiverSpec, m api.AlertMessage) 
 	w.set(func() {
 		if w.refuses {
 			err = errors.New("503")
+		} else if len(m.Firing) > 0 && m.Firing[0].Name == "spam" {
+			err = contentError{errors.New("550")}
 		} else {
 			w.got = append(w.got, m)
 		}
@@ -232,10 +234,12 @@ func TestVolumesAndJobs(t *testing.T) {
 		w.Put(api.Clone(v))
 		w.expect(2 * time.Hour)
 		w.expect(5*time.Minute, "+backup data")
-		v.Backup, v.Former = nil, []api.FormerHome{{NodeID: "lost"}}
-		v.Outcome = &api.VolumeOutcome{ID: "1", Kind: api.OperationFailover, At: time.Now()}
+		v.Backup, v.Problem, v.Operation = nil, "its copy is gone", &api.VolumeOperation{Kind: api.OperationFailover, Phase: api.PhaseArriving}
 		w.Put(api.Clone(v))
-		w.expect(2*time.Minute, "+failover data", "-backup data")
+		w.expect(2*time.Minute, "-backup data", "+failover data")
+		v.Problem, v.Operation, v.FailedOverAt = "", nil, time.Now() // its home was removed, so no former one is listed
+		w.Put(api.Clone(v))
+		w.expect(2*time.Hour, "+failover data", "-failover data")
 
 		job := api.Clone(w.Create(controltest.Spec("report")))
 		job.Schedule = &api.Schedule{Runs: []api.Run{{Result: api.RunComplete}, {Result: api.RunFailed}, {}}}
@@ -269,6 +273,18 @@ func TestReceiverIsAway(t *testing.T) {
 		if got := w.expect(time.Hour, want...); got[1].Lost != 5 || List(w.Control)[0].Problem != "" {
 			t.Errorf("%+v", got[1])
 		}
+	})
+}
+
+// TestRefusedMessage: one that the receiver will never accept does not hold up the others.
+func TestRefusedMessage(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.node("spam", down, active)
+		if got := w.expect(time.Minute, ""); got[0].Lost != 1 {
+			t.Errorf("%+v", got)
+		}
+		w.node("a", down, active)
+		w.expect(time.Minute, "+node a")
 	})
 }
 

@@ -28,10 +28,11 @@ type Volume struct {
 	// Fresh is set from the end of a move, failover or restore until a task runs with the data.
 	Fresh bool `json:",omitempty"`
 	// Notice says where the data is from, if a failover or a restore has set it back in time.
-	Notice string       `json:",omitempty"`
-	Bytes  uint64       `json:",omitempty"` // at the last copy or backup
-	Copies []VolumeCopy `json:",omitempty"`
-	Former []FormerHome `json:",omitempty"`
+	Notice       string       `json:",omitempty"`
+	FailedOverAt time.Time    `json:",omitzero"`  // when a copy last took its place
+	Bytes        uint64       `json:",omitempty"` // at the last copy or backup
+	Copies       []VolumeCopy `json:",omitempty"`
+	Former       []FormerHome `json:",omitempty"`
 	// Operation is the one under way, and Outcome how the last one ended.
 	Operation *VolumeOperation `json:",omitempty"`
 	Outcome   *VolumeOutcome   `json:",omitempty"`
@@ -80,6 +81,8 @@ type VolumeCopy struct {
 	// TriedAt is when the last transfer ended, and Problem why it failed.
 	TriedAt time.Time `json:",omitzero"`
 	Problem string    `json:",omitempty"`
+	// Failures counts those in a row that had another cause than a node that could not be reached.
+	Failures int `json:",omitempty"`
 	// Unwanted is set if the copy is to be deleted.
 	Unwanted bool `json:",omitempty"`
 }

@@ -97,6 +97,8 @@ type JobResult struct {
 	// Aside are the volumes of which data was set aside.
 	Aside     []string         `json:",omitempty"`
 	Snapshots []VolumeSnapshot `json:",omitempty"` // saved, restored or listed
+	// Warnings are what a backup that is complete lacks all the same.
+	Warnings []string `json:",omitempty"`
 	// SSHHostKey is that of the target, which has to be the same from then on.
 	SSHHostKey string `json:",omitempty"`
 }

@@ -13,10 +13,11 @@ type VolumeStatus struct {
 	Node    string `json:",omitempty"` // its home
 	NodeID  string `json:",omitempty"`
 	// State is one word, such as "ready" or "moving", and Problem what is wrong.
-	State   string
-	Problem string  `json:",omitempty"`
-	Notice  string  `json:",omitempty"` // see Volume
-	Bytes   *uint64 `json:",omitempty"` // nil if unknown
+	State        string
+	Problem      string    `json:",omitempty"`
+	Notice       string    `json:",omitempty"` // see Volume
+	Bytes        *uint64   `json:",omitempty"` // nil if unknown
+	FailedOverAt time.Time `json:",omitzero"`
 	// WantedCopies counts its home, too.
 	WantedCopies int
 	CopyEvery    time.Duration    `json:",omitempty"`

@@ -254,6 +254,10 @@ func (c *Control) foreign(v *store.View, s *api.Service) (out []api.Privilege) {
 			// What stack deploy writes of a stack's own volume is checked on the node: its data may
 			// belong to another stack, of which nothing else is left.
 			says := m.VolumeOptions != nil && m.VolumeOptions.Labels[api.StackLabel] == stack
+			// One with a home may be on another node than the task, which then sees nothing wrong.
+			if vol, stored := v.Volumes.One(store.ByName, m.Source); stored {
+				says = says && vol.Labels[api.StackLabel] == stack
+			}
 			known := func() map[string]string { return c.knownStacks(v) }
 			if !certainlyOf(m.Source, stack) && !(says && namedAfter(v, m.Source, stack) && stackIn(m.Source, stack, known) == "") {
 				out = append(out, access.UseVolume(m.Source))

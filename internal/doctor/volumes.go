@@ -26,6 +26,9 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 		}
 		f.copies(v, now, inspect)
 		for _, old := range v.Former {
+			if old.Volume == v.Name {
+				continue // it is not set aside yet, and may still be the only data
+			}
 			f.warn(CheckVolumes, v.Name, fmt.Sprintf("node %s has data of until %s, which is not in use", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
 				fmt.Sprintf(`take from it what you need, then "docker volume rm %s" there`, old.Volume))
 		}
@@ -61,7 +64,7 @@ func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
 	for _, c := range v.Copies {
 		switch {
 		case c.Problem != "":
-			f.warn(CheckVolumes, v.Name, "its last copy to "+c.Node+" failed: "+oneLine(c.Problem), "remove the cause: it is tried again within a minute")
+			f.warn(CheckVolumes, v.Name, "its last copy to "+c.Node+" failed: "+oneLine(c.Problem), "remove the cause: it is tried again within half an hour")
 		case v.Problem == "" && v.CopyEvery > 0 && !c.At.IsZero() && now.Sub(c.At) > 3*v.CopyEvery+time.Minute:
 			f.warn(CheckVolumes, v.Name, "its copy on "+c.Node+" is "+span(now.Sub(c.At))+" old", todo)
 		}

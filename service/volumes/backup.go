@@ -8,8 +8,9 @@ import (
 	"shoal/internal/api"
 )
 
-// backupRetry is the longest wait after a scheduled backup that failed.
-const backupRetry = 15 * time.Minute
+// backupRetry is the first wait after a scheduled backup that failed, and backupRetryMax the last: each
+// attempt may pause the service.
+const backupRetry, backupRetryMax = 15 * time.Minute, 2 * time.Hour
 
 // noSnapshot is for an answer that no node should give, and that must not crash each leader in turn.
 const noSnapshot = "the node did not name the backup: look into its log"
@@ -45,7 +46,8 @@ func (p *planner) schedule(u *Use) {
 	if b == nil || b.Plan.Every == 0 || !u.Created || !p.Up(u.Home) {
 		return
 	}
-	if p.due(b.DueFrom, b.Plan.Every) && p.due(b.FailedAt, min(b.Plan.Every, backupRetry)) {
+	late := b.FailedAt.Sub(b.DueFrom.Add(b.Plan.Every)) // waiting for as long again doubles the waits
+	if p.due(b.DueFrom, b.Plan.Every) && p.due(b.FailedAt, min(b.Plan.Every, max(backupRetry, late), backupRetryMax)) {
 		Group{u}.Begin(api.VolumeOperation{ID: p.newID(), Kind: api.OperationBackup, Backup: &b.Plan, Scheduled: true}, p.now)
 	}
 }
@@ -64,6 +66,9 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	text := fmt.Sprintf("saved as %s: %s in %d files, %s added to %s", saved.ID, size(saved.Bytes), saved.Files, size(saved.Added), op.Backup.Target.URL)
 	if op.Backup.Verify {
 		b.VerifiedAt, text = r.at.UTC(), text+", and verified"
+	}
+	for _, warning := range r.Warnings {
+		text += "; but " + warning
 	}
 	u.Edit().Backup, u.Bytes = b, saved.Bytes
 	u.end(text, false, p.now)

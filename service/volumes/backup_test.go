@@ -54,11 +54,13 @@ func TestBackups(t *testing.T) {
 		"one that fails is tried again": func(w *world) {
 			w.backedUp(24 * time.Hour)
 			w.failJobs(api.JobBackup, false)
-			time.Sleep(25 * time.Hour)
+			time.Sleep(25*time.Hour + time.Minute) // attempts after 0, 15, 30 and 60 minutes
 			if b := w.volume("data").Backup; !strings.Contains(b.Problem, "no space") {
 				w.t.Fatalf("problem: %q", b.Problem)
 			}
 			w.failJobs("", false)
+			time.Sleep(55 * time.Minute)
+			w.hasBackups(1)
 			w.await("the problem is gone", func() bool { return w.volume("data").Backup.Problem == "" })
 			w.hasBackups(2)
 		},

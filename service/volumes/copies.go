@@ -15,8 +15,9 @@ import (
 const (
 	// copyLostAfter is how long the node of a copy may be down until another gets one. A reboot takes less.
 	copyLostAfter = 15 * time.Minute
-	// copyRetry is the longest wait after a transfer that failed.
-	copyRetry = time.Minute
+	// copyRetry is the longest wait after a transfer that failed. It doubles with each further one, up to
+	// copyRetryMax: each may have paused the service.
+	copyRetry, copyRetryMax = time.Minute, 30 * time.Minute
 )
 
 // copies chooses the nodes that have copies of a group, and keeps these up to date.
@@ -121,7 +122,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	wait := s.CopyEvery
 	switch {
 	case last.Problem != "":
-		wait = min(wait, copyRetry)
+		wait = min(min(wait, copyRetry)<<min(max(last.Failures-1, 0), 16), copyRetryMax)
 	case g.CopiedAt(nodeID).IsZero():
 		wait = 0
 	}
@@ -138,9 +139,11 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	for _, u := range g {
 		c := u.editCopy(nodeID)
 		if c.TriedAt, c.Problem = r.at.UTC(), ""; r.err != nil {
-			c.Problem = r.err.Error()
+			if c.Problem = r.err.Error(); !errdefs.IsUnavailable(r.err) {
+				c.Failures++
+			}
 		} else {
-			c.At, u.Bytes = r.at.UTC().Add(-r.Age), r.Bytes[u.Name]
+			c.At, c.Failures, u.Bytes = r.at.UTC().Add(-r.Age), 0, r.Bytes[u.Name]
 		}
 	}
 }

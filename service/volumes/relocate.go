@@ -176,6 +176,9 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		v := u.Edit()
 		v.Created, v.Fresh, v.Notice = true, len(u.Users) > 0, op.Notice
 		*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true} // what is left of it
+		if op.Kind == api.OperationFailover {
+			v.FailedOverAt = p.now
+		}
 		text := fmt.Sprintf("moved from %s to %s, %s sent", p.NodeName(op.From), p.NodeName(op.To), size(op.Sent))
 		if op.Kind != api.OperationMove {
 			text = fmt.Sprintf("is on %s: %s", p.NodeName(op.To), op.Notice)

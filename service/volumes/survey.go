@@ -146,7 +146,7 @@ func (s *Survey) mayLabel(svc *api.Service, m api.VolumeMount, u *Use) bool {
 	case u.stored == nil || stack == owner:
 		return true
 	case svc.Scope() != nil:
-		return owner == "" && strings.HasPrefix(u.Name, stack+"_")
+		return owner == "" && strings.HasPrefix(u.Name, stack+"_") && !api.Ambiguous(u.Name, stack)
 	}
 	return owner == "" || len(m.Labels) > 0
 }

@@ -5,14 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync/atomic"
-	"time"
 
-	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"shoal/internal/api"
@@ -21,12 +17,8 @@ import (
 	"shoal/task/volume/target"
 )
 
-const (
-	// versionFile is written beside what was restored, when that is whole.
-	versionFile = "version"
-	// afterTimeout bounds the command after a backup, which also runs if that was canceled.
-	afterTimeout = 5 * time.Minute
-)
+// versionFile is written beside what was restored, when that is whole.
+const versionFile = "version"
 
 // open opens the backups of a volume at the target of a job. The caller must close the target.
 func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*backup.Repository, *target.Target, error) {
@@ -97,12 +89,20 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 	}
 	var saved backup.Snapshot
 	var stats backup.Stats
-	if err := a.withCommands(ctx, name, func() (err error) {
+	commands, err := a.commands(ctx, name)
+	if err != nil {
+		return r, err
+	}
+	if r.Warnings, err = a.between(ctx, commands, func() (err error) {
 		read.set()
 		saved, stats, err = repository.Backup(ctx, v.Dir, options)
 		return err
 	}); err != nil {
 		return r, err
+	}
+	keep := job.Backup.Keep
+	if job.Volumes[0].Labels[api.BeforeBackupLabel] != "" && len(commands) == 0 {
+		keep, r.Warnings = 0, append(r.Warnings, "no task runs, so it lacks what "+api.BeforeBackupLabel+" writes, and no older backup was removed")
 	}
 	for _, warning := range stats.Warnings {
 		a.Log.Warn("the target of a backup is damaged", zap.String("volume", name), zap.String("what", warning))
@@ -112,57 +112,13 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 			return r, fmt.Errorf("verify backup %s: %w", saved.ID, err)
 		}
 	}
-	if keep := job.Backup.Keep; keep > 0 {
+	if keep > 0 {
 		if _, err := repository.Prune(target.WithLimit(ctx, options.Limit), keep); err != nil {
 			a.Log.Warn("cannot remove old backups; the next backup tries again", zap.String("volume", name), zap.Error(err))
 		}
 	}
-	return api.JobResult{Snapshots: []api.VolumeSnapshot{snapshotOf(saved)}, Age: read.age(), Paused: stats.Pause, SSHHostKey: store.HostKey()}, nil
-}
-
-// withCommands runs save between the commands that the labels of a volume name. Each service has those of
-// its own mount, and they run in one of its tasks: nobody gets to run commands in the tasks of others.
-func (a *Agent) withCommands(ctx context.Context, name string, save func() error) (err error) {
-	users, err := a.Engine.VolumeUsers(ctx, name)
-	if err != nil {
-		return err
-	}
-	state, commands := a.State(), map[string]command{}
-	for _, u := range users {
-		if as := state.Tasks[u.TaskID]; as != nil && as.Task.DesiredState == swarm.TaskStateRunning {
-			for _, m := range api.VolumeMounts(as.Task.ServiceID, &as.Revision.Spec, as.Task.Slot) {
-				if s, _ := api.ReadVolumeSettings(m.Labels); m.Name == name && s.Before+s.After != "" {
-					commands[as.Revision.Spec.Name] = command{u.TaskID, s}
-				}
-			}
-		}
-	}
-	for _, service := range slices.Sorted(maps.Keys(commands)) {
-		c := commands[service]
-		run := func(ctx context.Context, label, line string) error {
-			if line == "" {
-				return nil
-			}
-			if err := a.Engine.Shell(ctx, c.taskID, line); err != nil {
-				return fmt.Errorf("%s of service %s: %w", label, service, err)
-			}
-			return nil
-		}
-		defer func() { // also after the first one has failed: it may have locked something
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), afterTimeout)
-			defer cancel()
-			err = cmp.Or(err, run(ctx, api.AfterBackupLabel, c.After))
-		}()
-		if err := run(ctx, api.BeforeBackupLabel, c.Before); err != nil {
-			return err
-		}
-	}
-	return save()
-}
-
-type command struct {
-	taskID string
-	api.VolumeSettings
+	r.Snapshots, r.Age, r.Paused, r.SSHHostKey = []api.VolumeSnapshot{snapshotOf(saved)}, read.age(), stats.Pause, store.HostKey()
+	return r, nil
 }
 
 // restore writes a backup beside a volume, for activate.

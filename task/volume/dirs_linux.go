@@ -143,6 +143,8 @@ func moveDir(from, to string) error {
 // removeEmpty removes a volume whose data was taken, unless stopped containers still have it.
 func (a *Agent) removeEmpty(ctx context.Context, name string) {
 	if v, ok, err := a.find(ctx, name); err == nil && ok && !v.hasData() {
-		_ = a.Engine.RemoveVolume(ctx, name) // leftFile keeps tasks from starting with it
+		if a.Engine.RemoveVolume(ctx, name) != nil && !v.left() {
+			_ = atomicfile.Write(v.beside(leftFile), nil, 0o600) // no task is sent here anyway
+		}
 	}
 }

@@ -57,12 +57,17 @@ func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.
 	if err != nil {
 		return out, err
 	}
-	var disk unix.Statfs_t
-	if unix.Statfs(filepath.Join(root, "volumes"), &disk) == nil {
-		out.Free = disk.Bavail * uint64(disk.Bsize)
-	}
-	out.Owners = remapped.FindString(filepath.Base(root))
+	out.Free, out.Owners = freeSpace(filepath.Join(root, "volumes")), remapped.FindString(filepath.Base(root))
 	return out, nil
+}
+
+// freeSpace returns the bytes that a directory's file system has left; 0 if that is unknown.
+func freeSpace(dir string) uint64 {
+	var disk unix.Statfs_t
+	if unix.Statfs(dir, &disk) != nil {
+		return 0
+	}
+	return disk.Bavail * uint64(disk.Bsize)
 }
 
 // diskUsage returns the bytes that the files in a directory take, or nil if that is not known in time.

@@ -78,11 +78,12 @@ type meetings struct {
 
 type meeting struct {
 	waiting int
+	total   int64
 	all     chan struct{}
 }
 
-// wait returns when size callers wait under the same name.
-func (m *meetings) wait(ctx context.Context, name string, size int) error {
+// wait returns when size callers wait under the same name, with the sum of their amounts.
+func (m *meetings) wait(ctx context.Context, name string, size int, amount int64) (int64, error) {
 	m.mu.Lock()
 	if m.open == nil {
 		m.open = map[string]*meeting{}
@@ -92,6 +93,7 @@ func (m *meetings) wait(ctx context.Context, name string, size int) error {
 		at = &meeting{all: make(chan struct{})}
 		m.open[name] = at
 	}
+	at.total += amount
 	if at.waiting++; at.waiting >= size {
 		delete(m.open, name)
 		close(at.all)
@@ -99,16 +101,16 @@ func (m *meetings) wait(ctx context.Context, name string, size int) error {
 	m.mu.Unlock()
 	select {
 	case <-at.all:
-		return nil
+		return at.total, nil
 	case <-ctx.Done():
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.open[name] != at {
-		return nil // the last one has come, and counts on this one
+		return at.total, nil // the last one has come, and counts on this one
 	}
 	if at.waiting--; at.waiting == 0 {
 		delete(m.open, name)
 	}
-	return ctx.Err()
+	return 0, ctx.Err()
 }

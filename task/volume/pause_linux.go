@@ -28,7 +28,7 @@ func (a *Agent) pauser(volumes []api.JobVolume, paused *moment) tree.PauseFunc {
 		left   = len(volumes)
 	)
 	return func(ctx context.Context) (func() error, error) {
-		if err := ready.wait(ctx, "", len(volumes)); err != nil {
+		if _, err := ready.wait(ctx, "", len(volumes), 0); err != nil {
 			return nil, err
 		}
 		mu.Lock()

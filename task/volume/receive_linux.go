@@ -98,8 +98,25 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	if err := a.Permit(ctx, permission); err != nil {
 		return errdefs.ErrUnavailable.WithMessage(err.Error())
 	}
-	if err := a.commits.wait(ctx, from+o.Transfer, o.Of); err != nil {
-		return err
+	return a.commit(ctx, replica, to, from+o.Transfer, o)
+}
+
+// commit changes a copy once it is known that all of the transfer can: some new and some old are of no use.
+func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, transfer string, o offer) error {
+	if o.Of > 1 {
+		need, err := replica.Prepare()
+		if err != nil {
+			return err
+		}
+		if need, err = a.commits.wait(ctx, transfer+" prepared", o.Of, need); err != nil {
+			return err
+		}
+		if free := freeSpace(to.Dir); uint64(need) > free {
+			return fmt.Errorf("the changes need %d bytes, and %d are free: %w", need, free, syscall.ENOSPC)
+		}
+		if _, err = a.commits.wait(ctx, transfer+" fits", o.Of, 0); err != nil {
+			return err
+		}
 	}
 	return replica.Commit(o.Version)
 }

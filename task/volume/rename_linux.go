@@ -168,11 +168,11 @@ func (a *Agent) keepAsCopy(ctx context.Context, name, version string) (r api.Job
 	if err != nil {
 		return r, err
 	}
-	var replica *mirror.Replica
-	if ok && !own.left() {
+	// After an earlier attempt, a volume of this name is another one. If that was interrupted, or there is no
+	// data, the next transfer completes the copy.
+	replica, err := mirror.Open(to.Dir)
+	if ok && own.hasData() && (err != nil || replica.State().Version != version) {
 		replica, err = a.adopt(ctx, own, to, version)
-	} else {
-		replica, err = mirror.Open(to.Dir) // if an earlier attempt was interrupted, the next transfer completes it
 	}
 	if err != nil {
 		return r, fmt.Errorf("keep volume %s as a copy: %w", name, err)

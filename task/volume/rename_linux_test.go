@@ -116,6 +116,19 @@ func TestNoEmptyCopy(t *testing.T) {
 	}
 }
 
+// TestKeptCopyStays: a job that is repeated does not take a new volume of the same name for the one that moved.
+func TestKeptCopyStays(t *testing.T) {
+	a, e := newAgent(t)
+	for _, text := range []string{"moved", "another"} {
+		e.put("a", text)
+		_, err := run(t, a, api.VolumeJob{Kind: api.JobKeepAsCopy, Version: "v1"}, "a")
+		must(t, err)
+	}
+	if kept, err := os.ReadFile(filepath.Join(e.data(copyPrefix+"a"), dataDir, "file")); string(kept) != "moved" {
+		t.Errorf("the copy has %q, %v", kept, err)
+	}
+}
+
 // creator records the assignment of the last container.
 type creator struct {
 	task.Executor
