@@ -44,7 +44,7 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 
 .DEFAULT_GOAL := build
-.PHONY: build tools test unit e2e test-engine compare test-packages lint bench bench-scale bench-growth bench-peers browser demo demo-down screenshots setup install uninstall package clean help
+.PHONY: build tools test unit e2e test-engine compare test-packages lint bench bench-scale bench-growth bench-peers browser reflinks demo demo-down screenshots setup install uninstall package clean help
 
 build: ## compile bin/shoal
 	$(GO) build -buildvcs=false -trimpath -ldflags '-s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT) -X main.built=$(BUILT)' -o $(OUT) .
@@ -57,7 +57,7 @@ tools: ## compile bin/testbed, which creates and removes test hosts
 # The end-to-end tests run separately, as clusters that share two cores with
 # compilers are slow and log it. They run even if other tests fail. What they need
 # of Debian's software is downloaded meanwhile; a test that misses it tries again.
-test: setup browser build ## run all tests except soak tests and those of make compare (as root)
+test: setup browser reflinks build ## run all tests except soak tests and those of make compare (as root)
 	@export SHOAL_BIN=$(CURDIR)/bin/shoal; { \
 	$(GO) run ./internal/test/testbed/cmd/testbed fetch >&2 & \
 	$(GO) test -json -vet=off -count=1 -timeout 20m $$($(GO) list ./... | grep -v /internal/test/e2e) || echo FAIL; \
@@ -128,6 +128,9 @@ demo-down: ## remove the hosts of the demo
 
 browser: # the console's tests use a real one
 	@scripts/setup.sh chromium
+
+reflinks: # the tests of volumes make a file system that has them
+	@scripts/setup.sh mkfs.xfs=xfsprogs
 
 setup: ## install missing tools for building and testing
 	@scripts/setup.sh

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs missing tools for building, testing and the demo, on Debian and its
 # derivatives; elsewhere it lists what to install. Arguments name further programs,
-# whose packages have the same names.
+# whose packages have the same names, or are named too: PROGRAM=PACKAGE.
 set -eu
 
 # Each line has a required file, then the packages that may provide it, of which the
@@ -17,13 +17,12 @@ conntrack conntrack
 /usr/bin/busybox busybox-static
 ps procps
 curl curl
-sshd openssh-server
 cc tcc gcc
 /usr/lib/python3/dist-packages/docker/__init__.py python3-docker'
 
 for extra in "$@"; do
 	wanted="$wanted
-$extra $extra"
+${extra%=*} ${extra#*=}"
 done
 
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
@@ -67,15 +66,6 @@ done | sort -u | tr '\n' ' ')
 echo "setup: installing $install"
 # shellcheck disable=SC2086 # a list of words
 apt-get install -qq -y --no-install-recommends $install >/dev/null
-
-# Tests start their own SSH servers, so the machine need not accept logins.
-case " $install" in
-*" openssh-server "*)
-	if systemctl disable --now ssh >/dev/null 2>&1; then
-		echo "setup: the service of openssh-server is disabled; tests do not need it"
-	fi
-	;;
-esac
 
 need=$(missing)
 if [ -n "$need" ]; then

@@ -20,10 +20,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"shoal/internal/test/testbed"
 	"shoal/task/volume/target"
 )
-
-const sshd = "/usr/sbin/sshd"
 
 // SSHServer is OpenSSH's server. It offers only SFTP, to the current user.
 type SSHServer struct {
@@ -36,12 +35,6 @@ type SSHServer struct {
 // SSH starts an SSH server at an address such as 127.0.0.1:0.
 func SSH(t testing.TB, address string) SSHServer {
 	t.Helper()
-	if _, err := os.Stat(sshd); err != nil {
-		t.Fatalf("%v: run scripts/setup.sh", err)
-	}
-	if os.Geteuid() == 0 { // sshd needs it, and only its service creates it
-		check(t, os.MkdirAll("/run/sshd", 0o755))
-	}
 	me, err := user.Current()
 	check(t, err)
 	_, userKey, _ := ed25519.GenerateKey(nil)
@@ -50,6 +43,7 @@ func SSH(t testing.TB, address string) SSHServer {
 	check(t, err)
 
 	etc := t.TempDir()
+	command := sshd(t, etc)
 	write := func(name string, data []byte) string {
 		check(t, os.WriteFile(filepath.Join(etc, name), data, 0o600))
 		return filepath.Join(etc, name)
@@ -71,8 +65,28 @@ ForceCommand internal-sftp
 		config += "HostKey " + write("host"+strconv.Itoa(i), private) + "\n"
 		s.HostKeys = append(s.HostKeys, public)
 	}
-	serveEach(t, listener, sshd, "-i", "-f", write("sshd_config", []byte(config)))
+	serveEach(t, listener, command[0], append(command[1:], "-i", "-f", write("sshd_config", []byte(config)))...)
 	return s
+}
+
+// sshd returns the command of an SSH server that sees dir and the test's other temporary directories:
+// the machine's server, or else Debian's in a file system of its own, which has its user and its
+// helper programs.
+func sshd(t testing.TB, dir string) []string {
+	t.Helper()
+	root := os.Geteuid() == 0
+	if testbed.HasSSHD() {
+		if root { // sshd needs it, and only its service creates it
+			check(t, os.MkdirAll("/run/sshd", 0o755))
+		}
+		return []string{testbed.SSHD}
+	}
+	if !root {
+		t.Fatalf("this machine has no %s: run the test as root, which needs none", testbed.SSHD)
+	}
+	debian, err := testbed.MakeSSH(t.Context())
+	check(t, err)
+	return debian.CommandWith(dir, testbed.SSHD)
 }
 
 // serveEach runs a program for each connection, as inetd does. So the port is open from the start,

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/container"
@@ -37,7 +38,11 @@ type Debian struct{ dir string }
 // wait for it.
 func Fetch(ctx context.Context) error {
 	// One after another, as two cannot update apt's lists at the same time.
-	for _, get := range []func(context.Context) (Debian, error){makeFirewalld, MakeClients, MakeDebian} {
+	all := []func(context.Context) (Debian, error){makeFirewalld, MakeClients, MakeDebian}
+	if !HasSSHD() {
+		all = slices.Insert(all, 0, MakeSSH) // its tests run first
+	}
+	for _, get := range all {
 		if _, err := get(ctx); err != nil {
 			return err
 		}
@@ -149,4 +154,13 @@ func (d Debian) importBase(ctx context.Context, engine *client.Client) error {
 // host.
 func (d Debian) Command(argv ...string) []string {
 	return append([]string{"chroot", d.dir}, argv...)
+}
+
+// CommandWith is like Command for a program that also sees a directory of its host, under the same
+// absolute path. The mount is the program's own, and ends with it. It is that of the path's first
+// name, such as /tmp, so that the cached files gain no directory for each test.
+func (d Debian) CommandWith(dir string, argv ...string) []string {
+	const script = `mkdir -p "$0$1"; mount --rbind "$1" "$0$1"; shift; PATH=$PATH:/usr/sbin exec chroot "$0" "$@"`
+	top, _, _ := strings.Cut(strings.TrimPrefix(dir, "/"), "/")
+	return append([]string{"unshare", "--mount", "/bin/sh", "-euc", script, d.dir, "/" + top}, argv...)
 }
