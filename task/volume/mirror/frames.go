@@ -38,8 +38,9 @@ const (
 	// blockSize is the unit of change: two pages of PostgreSQL, or one of InnoDB.
 	blockSize = 16 << 10
 	maxData   = 32 * blockSize // after one frame
-	// bufferSize is well below maxData, so that most data bypasses the buffer.
-	bufferSize = 32 << 10
+	// bufferSize is below maxData, so that most data of large files bypasses the buffer. It holds
+	// many small files, as each read and write of a connection wakes several goroutines.
+	bufferSize = 256 << 10
 )
 
 // checksum continues the checksum of the frames before, so that a lost or repeated frame

@@ -200,18 +200,23 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		return errWritten
 	}
 	walked, idle := f.Stamp, age(h.Stamp, now)
-	if err := h.readMetadata(); err != nil {
-		return c.dir.fail("read", f.Path, err)
+	var content *Content
+	var fd int
+	if h.Kind == Regular {
+		if fd, err = h.open(unix.O_RDONLY); err != nil {
+			return c.dir.fail("open", f.Path, err)
+		}
+		content = &Content{Path: f.Path, Size: h.Size, Known: known, source: os.NewFile(uintptr(fd), filepath.Join(c.dir.path, f.Path))}
+		defer content.source.Close()
+	}
+	if content == nil || !hasNoXattrs(fd) {
+		if err := h.readMetadata(); err != nil {
+			return c.dir.fail("read", f.Path, err)
+		}
 	}
 	*f = h.File
 	trusted := c.reliable && idle > 0
-	if f.Kind == Regular {
-		fd, err := h.open(unix.O_RDONLY)
-		if err != nil {
-			return c.dir.fail("open", f.Path, err)
-		}
-		content := &Content{Path: f.Path, Size: f.Size, Known: known, source: os.NewFile(uintptr(fd), filepath.Join(c.dir.path, f.Path))}
-		defer content.source.Close()
+	if content != nil {
 		trusted = trusted && (hasNoWriter(fd) || c.live && idle > directWriteTime && exposeWriters(fd))
 		if content.data, err = dataRanges(fd, f.Size); err != nil {
 			return c.dir.fail("find the holes of", f.Path, err)

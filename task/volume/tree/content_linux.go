@@ -62,6 +62,9 @@ func (p padded) ReadAt(b []byte, offset int64) (int, error) {
 
 // dataRanges returns the parts of the first size bytes of a file that are not holes.
 func dataRanges(fd int, size int64) ([]Range, error) {
+	if hole, err := unix.Seek(fd, 0, unix.SEEK_HOLE); err == nil && size > 0 && hole >= size {
+		return []Range{{0, size}}, nil // most files have none, which takes only one call
+	}
 	var data []Range
 	for end := int64(0); end < size; {
 		start, err := unix.Seek(fd, end, unix.SEEK_DATA)

@@ -170,7 +170,9 @@ func (h *handle) setMetadata(e *Entry) error {
 	if err := h.setXattrs(e.Xattrs); err != nil {
 		return err
 	}
-	if h.Kind != Symlink {
+	// Linux accepts handles for the mode since 6.6, and for times since 5.8. The path through /proc
+	// is slower.
+	if h.Kind != Symlink && unix.Fchmodat(h.fd, "", e.Mode, unix.AT_EMPTY_PATH) != nil {
 		if err := unix.Chmod(h.proc(), e.Mode); err != nil {
 			return err
 		}
@@ -179,7 +181,11 @@ func (h *handle) setMetadata(e *Entry) error {
 	if err != nil {
 		return err
 	}
-	return unix.UtimesNano(h.proc(), []unix.Timespec{{Nsec: unix.UTIME_OMIT}, mtime})
+	times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, mtime}
+	if unix.UtimesNanoAt(h.fd, "", times, unix.AT_EMPTY_PATH) == nil {
+		return nil
+	}
+	return unix.UtimesNano(h.proc(), times)
 }
 
 func removeAll(parent int, name string) error {

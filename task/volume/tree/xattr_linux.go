@@ -25,6 +25,13 @@ func (h *handle) xattrNames() ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" || name == "security.selinux" }), nil
 }
 
+// hasNoXattrs reports whether an open file is known to have no attributes. Asking a handle takes a
+// path through /proc, which costs more than reading a small file.
+func hasNoXattrs(fd int) bool {
+	size, err := unix.Flistxattr(fd, nil)
+	return err == nil && size == 0
+}
+
 // readMetadata adds what stat does not say: attributes, and the target of a symlink.
 func (h *handle) readMetadata() error {
 	names, err := h.xattrNames()
