@@ -4,6 +4,7 @@ PREFIX  ?= /usr/local
 DESTDIR ?=
 HOSTS   ?= 3
 ROUNDS  ?= 7
+GB      ?= 10
 
 BINDIR  ?= $(PREFIX)/bin
 UNITDIR ?= $(PREFIX)/lib/systemd/system
@@ -85,7 +86,7 @@ compare: setup build ## compare shoal with Docker Swarm (as root)
 # the mesh's table, and the network between nodes.
 bench: build ## measure against Docker and Docker Swarm (as root)
 	@scripts/setup.sh wrk haproxy openssl
-	$(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS)
+	$(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/scheduler ./lb/nft
 	$(GO) test -run '^$$' -bench BetweenNodes ./network/netkit/meshtest
 	$(GO) test -run '^$$' -bench Meter -benchtime 60x ./network/netkit/meshtest

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestMedian(t *testing.T) {
@@ -88,5 +89,26 @@ func TestParseLoad(t *testing.T) {
 	}
 	if _, err := parseLoad("unable to connect"); err == nil {
 		t.Error("no figures, and no error")
+	}
+}
+
+func TestLongestGap(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(s, 0) }
+	commits := []time.Time{at(0), at(20), at(21), at(25), at(26), at(50)}
+	if got, err := longestGap(commits, at(22), at(26)); err != nil || got != 4*time.Second {
+		t.Errorf("longestGap = %v, %v, want 4s: the gaps before and after the event do not count", got, err)
+	}
+	if _, err := longestGap(commits, at(22), at(51)); err == nil {
+		t.Error("transactions never went on, and no error")
+	}
+}
+
+func TestFindAll(t *testing.T) {
+	committed := map[[2]int]int{{1, 0}: 2, {2, 0}: 1}
+	if n, err := findAll(committed, "1 0 1  \n1 0 2  \n1 0 3  \n2 0 1  \n"); err != nil || n != 3 {
+		t.Errorf("findAll = %d, %v, want 3: a commit whose answer was lost does no harm", n, err)
+	}
+	if _, err := findAll(committed, "1 0 1\n1 0 3\n2 0 1\n"); err == nil {
+		t.Error("an unconfirmed commit makes up for a lost one")
 	}
 }

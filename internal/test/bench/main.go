@@ -28,11 +28,19 @@ func main() {
 		rounds = flag.Int("rounds", 7, "how often each thing is measured")
 		bed    = flag.String("bed", "bench", "name of the testbed, which is removed afterwards; another one permits measurements at the same time")
 		only   = flag.String("only", "", "measure only these, by name, with commas between: "+strings.Join(names(), ", "))
+
+		volumeGB     = flag.Float64("volume-gb", 10, "size of the large file of volumes; the disk needs twice that")
+		volumeRounds = flag.Int("volume-rounds", 1, "how often volumes are copied")
+		volumeParts  = flag.String("volume-parts", "large,small,limit,postgres", "what to measure of volumes")
 	)
 	flag.Parse()
+	l := &lab{
+		shoalPath: *shoal, manyName: *bed + "-many", rounds: *rounds,
+		volumeGB: *volumeGB, volumeRounds: max(*volumeRounds, 1), volumeParts: strings.Split(*volumeParts, ","),
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := measure(ctx, *shoal, *bed, *rounds, *only); err != nil {
+	if err := l.measure(ctx, *bed, *only); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
@@ -59,6 +67,7 @@ func experiments() []experiment {
 		{"handover", handover},
 		{"hostloss", hostloss},
 		{"writes", writes},
+		{"volumes", volumes},
 	}
 }
 
@@ -77,13 +86,17 @@ type lab struct {
 	shoal, peer *testbed.Host
 	client      *testbed.Host
 	rounds      int
+
+	volumeGB     float64
+	volumeRounds int
+	volumeParts  []string
 }
 
-func measure(ctx context.Context, shoal, bedName string, rounds int, only string) (err error) {
+func (l *lab) measure(ctx context.Context, bedName, only string) (err error) {
 	if err := testbed.Remove(ctx, bedName, zap.NewNop()); err != nil {
 		return err
 	}
-	bed, err := testbed.New(testbed.Config{Name: bedName, Hosts: 2, Shoal: shoal, Owner: os.Getpid()})
+	bed, err := testbed.New(testbed.Config{Name: bedName, Hosts: 2, Shoal: l.shoalPath, Owner: os.Getpid()})
 	if err != nil {
 		return err
 	}
@@ -99,7 +112,7 @@ func measure(ctx context.Context, shoal, bedName string, rounds int, only string
 	if err := bed.ImportWeb(ctx, "."); err != nil {
 		return err
 	}
-	l := &lab{shoalPath: shoal, manyName: bedName + "-many", shoal: bed.Host(0), peer: bed.Host(1), client: bed.Client(), rounds: rounds}
+	l.shoal, l.peer, l.client = bed.Host(0), bed.Host(1), bed.Client()
 	if err := l.found(ctx); err != nil {
 		return err
 	}

@@ -20,15 +20,24 @@ type subject struct {
 // takeTurns measures every subject once per round. The first round does not
 // count, because it fills caches.
 func takeTurns(ctx context.Context, rounds int, subjects []*subject) error {
-	for round := range rounds + 1 {
+	if err := countTurns(ctx, 1, subjects); err != nil {
+		return err
+	}
+	for _, s := range subjects {
+		s.samples = s.samples[:len(s.samples)-1]
+	}
+	return countTurns(ctx, rounds, subjects)
+}
+
+// countTurns is like takeTurns, but every round counts.
+func countTurns(ctx context.Context, rounds int, subjects []*subject) error {
+	for range rounds {
 		for _, s := range subjects {
 			figures, err := s.measure(ctx)
 			if err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
 			}
-			if round > 0 {
-				s.samples = append(s.samples, figures)
-			}
+			s.samples = append(s.samples, figures)
 		}
 	}
 	return nil

@@ -1,0 +1,185 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"shoal/internal/test/testbed"
+)
+
+const (
+	pgPassword = "bench"
+	pgScale    = 20 // 300 MB of tables
+	pgClients  = 4
+	pgDir      = "/var/lib/pgbench" // on the client
+)
+
+// pgScript is pgbench's own transaction. It also numbers itself, so that a lost one can be found.
+const pgScript = `\set n :n + 1
+\set aid random(1, 100000 * :scale)
+\set bid random(1, :scale)
+\set tid random(1, 10 * :scale)
+\set delta random(-5000, 5000)
+BEGIN;
+UPDATE pgbench_accounts SET abalance = abalance + :delta WHERE aid = :aid;
+SELECT abalance FROM pgbench_accounts WHERE aid = :aid;
+UPDATE pgbench_tellers SET tbalance = tbalance + :delta WHERE tid = :tid;
+UPDATE pgbench_branches SET bbalance = bbalance + :delta WHERE bid = :bid;
+INSERT INTO pgbench_history VALUES (:tid, :bid, :aid, :delta, CURRENT_TIMESTAMP, concat(:run, ' ', :client_id, ' ', :n));
+END;
+`
+
+// database is a PostgreSQL as the client host sees it.
+type database struct {
+	debian     testbed.Debian
+	client     *testbed.Host
+	host, port string
+	runs       int            // of pgbench
+	committed  map[[2]int]int // how many commits each client of each run has seen succeed
+}
+
+func (d *database) command(program string, args ...string) []string {
+	argv := append([]string{program, "-h", d.host, "-p", d.port, "-U", "postgres"}, args...)
+	return append([]string{"env", "PGPASSWORD=" + pgPassword, "PGDATABASE=postgres", "PGCONNECT_TIMEOUT=2", "LC_ALL=C"}, d.debian.CommandWith(pgDir, argv...)...)
+}
+
+// initialize waits for the server, and creates the tables.
+func (d *database) initialize(ctx context.Context) error {
+	d.committed = map[[2]int]int{}
+	dir := filepath.Join(d.client.Dir(), pgDir)
+	err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(dir+"/script", []byte(pgScript), 0o644),
+		testbed.Poll(ctx, convergence, func() error { return d.client.Run(ctx, d.command("psql", "-c", "")...).Err() }))
+	if err != nil {
+		return err
+	}
+	return d.client.Run(ctx, d.command("pgbench", "--initialize", "--quiet", fmt.Sprint("--scale=", pgScale))...).Err()
+}
+
+// underLoad runs pgbench around an event, and returns the longest time in which no transaction was committed.
+func (d *database) underLoad(ctx context.Context, event func(context.Context) error) (time.Duration, error) {
+	const margin = 2 * time.Second // of load, before and after
+	load, stop := context.WithTimeout(ctx, copyTime)
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- d.load(load) }()
+	err := pause(ctx, margin)
+	begin := time.Now()
+	if err == nil {
+		err = event(ctx)
+	}
+	if err == nil { // a running server may still be starting
+		err = testbed.Poll(ctx, convergence, func() error { return d.client.Run(ctx, d.command("pg_isready")...).Err() })
+	}
+	end := time.Now()
+	err = errors.Join(err, pause(ctx, margin))
+	stop()
+	if err = errors.Join(err, <-ended); err != nil {
+		return 0, err
+	}
+	commits, err := d.readLogs()
+	if err != nil {
+		return 0, err
+	}
+	return longestGap(commits, begin, end)
+}
+
+// load runs pgbench until ctx ends. pgbench gives up when it loses its server, so it is started again
+// as soon as the port accepts connections.
+func (d *database) load(ctx context.Context) error {
+	for pause(ctx, 20*time.Millisecond) == nil {
+		attempt, cancel := context.WithTimeout(ctx, 100*time.Millisecond) // the kernel would retransmit only after a second
+		conn, err := d.client.Dial(attempt, "tcp", d.host+":"+d.port)
+		cancel()
+		if err != nil {
+			continue
+		}
+		_ = conn.Close()
+		d.runs++
+		cmd := d.client.Command(ctx, d.command("pgbench", "--no-vacuum", "--file", pgDir+"/script", "--time=3600",
+			fmt.Sprint("--client=", pgClients), fmt.Sprint("--scale=", pgScale), "--define=n=0", fmt.Sprint("--define=run=", d.runs),
+			"--log", fmt.Sprintf("--log-prefix=%s/log.%d", pgDir, d.runs))...)
+		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGALRM) } // its time is over, and it finishes its log
+		if err := d.client.StartOn(cmd); err != nil && ctx.Err() == nil {
+			return err
+		}
+		_ = cmd.Wait() // the log says what it has achieved
+	}
+	return nil
+}
+
+// readLogs counts the commits in the logs of pgbench, removes these, and returns the times of the commits.
+func (d *database) readLogs() (commits []time.Time, err error) {
+	logs, err := filepath.Glob(filepath.Join(d.client.Dir(), pgDir, "log.*"))
+	if err != nil {
+		return nil, err
+	}
+	for _, log := range logs {
+		var run, client, number, latency, script int
+		var seconds, micros int64
+		raw, err := os.ReadFile(log)
+		_, nameErr := fmt.Sscanf(filepath.Base(log), "log.%d", &run)
+		if err = errors.Join(err, nameErr, os.Remove(log)); err != nil {
+			return nil, err
+		}
+		for line := range strings.Lines(string(raw)) {
+			if _, err := fmt.Sscan(line, &client, &number, &latency, &script, &seconds, &micros); err != nil {
+				return nil, fmt.Errorf("%s: %q: %w", log, line, err)
+			}
+			d.committed[[2]int{run, client}]++
+			commits = append(commits, time.Unix(seconds, micros*1000))
+		}
+	}
+	return commits, nil
+}
+
+// longestGap returns the longest time between two commits that overlaps the time from begin to end.
+func longestGap(commits []time.Time, begin, end time.Time) (longest time.Duration, err error) {
+	slices.SortFunc(commits, time.Time.Compare)
+	if len(commits) == 0 || commits[0].After(begin) || commits[len(commits)-1].Before(end) {
+		return 0, errors.New("pgbench did not commit both before and afterwards")
+	}
+	for i := 1; i < len(commits); i++ {
+		if commits[i].After(begin) && commits[i-1].Before(end) {
+			longest = max(longest, commits[i].Sub(commits[i-1]))
+		}
+	}
+	return longest, nil
+}
+
+// verify returns how many commits the clients have seen succeed, or an error unless the database has each of them.
+func (d *database) verify(ctx context.Context) (int, error) {
+	const balanced = `SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)`
+	res := d.client.Run(ctx, d.command("psql", "-At", "-c", balanced, "-c", "SELECT filler FROM pgbench_history")...)
+	if err := res.Err(); err != nil {
+		return 0, err
+	}
+	history, ok := strings.CutPrefix(res.Stdout, "t\n")
+	if !ok {
+		return 0, errors.New("the accounts do not match their history")
+	}
+	return findAll(d.committed, history)
+}
+
+// findAll looks for each commit in a history, whose lines have a run, a client and a number.
+func findAll(committed map[[2]int]int, history string) (found int, err error) {
+	has := map[string]bool{}
+	for line := range strings.Lines(history) {
+		has[strings.TrimSpace(line)] = true
+	}
+	for by, count := range committed {
+		for n := 1; n <= count; n++ {
+			if !has[fmt.Sprint(by[0], by[1], n)] {
+				return 0, fmt.Errorf("transaction %d of client %d in run %d was committed, and is lost", n, by[1], by[0])
+			}
+		}
+		found += count
+	}
+	return found, nil
+}

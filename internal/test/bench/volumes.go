@@ -1,0 +1,199 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"shoal/internal/api"
+	"shoal/internal/test/testbed"
+)
+
+// copyTime bounds a copy or a move.
+const copyTime = 20 * time.Minute
+
+// volumes measures how volumes are copied and moved between two hosts.
+func volumes(ctx context.Context, l *lab) error {
+	return withMany(ctx, l, 1, 1, func(m *many) error {
+		for _, part := range []experiment{{"large", m.largeFile}, {"small", m.smallFiles}, {"limit", m.limitedMove}, {"postgres", m.postgres}} {
+			if !slices.Contains(l.volumeParts, part.name) {
+				continue
+			}
+			if err := part.run(ctx, l); err != nil {
+				return fmt.Errorf("%s: %w", part.name, err)
+			}
+			fmt.Printf("load average %s\n", loadAverage())
+		}
+		return nil
+	})
+}
+
+// volume is a volume with a home, in a cluster of two hosts. A service of the same name mounts it.
+type volume struct {
+	*many
+	name string
+}
+
+// newVolume creates a volume on the first host, and its service from the given flags and image.
+func (m *many) newVolume(ctx context.Context, name, target string, service ...string) (volume, error) {
+	v, h := volume{m, name}, m.hosts[0]
+	mount := fmt.Sprintf("type=volume,source=%s,target=%s,volume-label=%s=true", name, target, api.HomeLabel)
+	create := []string{"service", "create", "--quiet", "--no-resolve-image", "--name", name, "--mount", mount}
+	// The host that has data becomes the home. A constraint would forbid moves.
+	if err := h.EngineDocker("volume", "create", name).Err(); err != nil {
+		return v, err
+	}
+	if err := os.Mkdir(filepath.Join(v.dir(h), "files"), 0o755); err != nil {
+		return v, err
+	}
+	if err := h.Shoal(slices.Concat(create, service)...).Err(); err != nil {
+		return v, err
+	}
+	s, err := v.status(ctx)
+	if err == nil && s.Node != h.Name {
+		err = fmt.Errorf("the home of volume %s is %q, not %s", name, s.Node, h.Name)
+	}
+	return v, err
+}
+
+// remove frees the disk for the next measurement.
+func (v volume) remove(ctx context.Context) error {
+	if err := v.hosts[0].Shoal("service", "rm", v.name).Err(); err != nil {
+		return err
+	}
+	if err := testbed.Poll(ctx, convergence, func() error { return v.hosts[0].Shoal("volume", "rm", "--force", v.name).Err() }); err != nil {
+		return err
+	}
+	return testbed.Poll(ctx, copyTime, func() error {
+		return errors.Join(gone(v.dir(v.hosts[0])), gone(v.dir(v.hosts[1])), gone(v.copyDir(v.hosts[0])), gone(v.copyDir(v.hosts[1])))
+	})
+}
+
+func gone(dir string) error {
+	if entries, _ := os.ReadDir(dir); len(entries) > 0 { // a missing directory has none
+		return fmt.Errorf("%s still has files", dir)
+	}
+	return nil
+}
+
+// path is where a host has the data. dir and copyDir are where the machine sees the data and the copy of a host.
+func (v volume) path() string                   { return "/var/lib/docker/volumes/" + v.name + "/_data" }
+func (v volume) dir(h *testbed.Host) string     { return filepath.Join(h.Dir(), v.path()) }
+func (v volume) copyDir(h *testbed.Host) string { return volume{name: "shoal-copy." + v.name}.dir(h) }
+
+func (v volume) status(ctx context.Context) (s api.VolumeStatus, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://shoal/shoal/volumes/"+v.name, nil)
+	if err != nil {
+		return s, err
+	}
+	resp, err := v.apis[v.hosts[0]].HTTPClient().Do(req)
+	if err != nil {
+		return s, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		return s, errors.Join(err, fmt.Errorf("inspect volume %s: %s", v.name, body))
+	}
+	return s, json.Unmarshal(body, &s)
+}
+
+// await polls the volume until it is done, late by 10 ms or a hundredth at most. A failed copy is an error:
+// the time until the next attempt would pass for a result.
+func (v volume) await(ctx context.Context, done func(api.VolumeStatus) bool) (api.VolumeStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, copyTime)
+	defer cancel()
+	for begin := time.Now(); ; {
+		s, err := v.status(ctx)
+		for _, c := range s.Copies {
+			if c.Problem != "" {
+				err = fmt.Errorf("copy volume %s: %s", v.name, c.Problem)
+			}
+		}
+		if err != nil || done(s) {
+			return s, err
+		}
+		if err := pause(ctx, max(10*time.Millisecond, time.Since(begin)/100)); err != nil {
+			return s, fmt.Errorf("volume %s is %s (%s): %w", v.name, s.State, s.Problem, err)
+		}
+	}
+}
+
+func (v volume) label(label, value string) error {
+	return v.hosts[0].Shoal("volume", "update", "--label-add", label+"="+value, v.name).Err()
+}
+
+// copied waits until the other host has data that the home had after a time. All hosts have the machine's clock.
+func (v volume) copied(ctx context.Context, after time.Time) error {
+	_, err := v.await(ctx, func(s api.VolumeStatus) bool { return len(s.Copies) == 1 && s.Copies[0].At.After(after) })
+	return err
+}
+
+// firstCopy gives the volume a copy, which is not refreshed until nextCopy.
+func (v volume) firstCopy(ctx context.Context) error {
+	begin := time.Now()
+	err := v.hosts[0].Shoal("volume", "update", "--label-add", api.CopiesLabel+"=2", "--label-add", api.CopyEveryLabel+"=24h", v.name).Err()
+	if err != nil {
+		return err
+	}
+	return v.copied(ctx, begin)
+}
+
+// shortestPeriod is that of copies. nextCopy starts at once only if the last one is that old.
+const shortestPeriod = time.Second
+
+// nextCopy refreshes the copy once, and returns when that was complete.
+func (v volume) nextCopy(ctx context.Context) (time.Time, error) {
+	begin := time.Now()
+	err := v.label(api.CopyEveryLabel, shortestPeriod.String())
+	if err == nil {
+		err = v.copied(ctx, begin)
+	}
+	end := time.Now()
+	return end, errors.Join(err, v.label(api.CopyEveryLabel, "24h"))
+}
+
+// dropCopy removes the copy, and waits until its files are deleted.
+func (v volume) dropCopy(ctx context.Context) error {
+	if err := v.label(api.CopiesLabel, "1"); err != nil {
+		return err
+	}
+	return v.alone(ctx)
+}
+
+// alone waits until only the home has the data.
+func (v volume) alone(ctx context.Context) error {
+	s, err := v.await(ctx, func(s api.VolumeStatus) bool { return len(s.Copies) == 0 })
+	if err != nil {
+		return err
+	}
+	other := v.other(s)
+	return testbed.Poll(ctx, copyTime, func() error { return errors.Join(gone(v.dir(other)), gone(v.copyDir(other))) })
+}
+
+// other returns the host that is not the home.
+func (v volume) other(s api.VolumeStatus) *testbed.Host {
+	if s.Node == v.hosts[0].Name {
+		return v.hosts[1]
+	}
+	return v.hosts[0]
+}
+
+// move moves the volume, and waits until its task runs there.
+func (v volume) move(ctx context.Context, to *testbed.Host, flags ...string) error {
+	if err := v.hosts[0].Shoal(slices.Concat([]string{"volume", "move", "--detach"}, flags, []string{v.name, to.Name})...).Err(); err != nil {
+		return err
+	}
+	s, err := v.await(ctx, func(s api.VolumeStatus) bool { return s.Operation == nil && !s.Starting })
+	if err == nil && s.Node != to.Name {
+		err = fmt.Errorf("volume %s did not move: %+v", v.name, s.Outcome)
+	}
+	return err
+}
