@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -61,8 +63,12 @@ func (r *Replica) prepare(u *update, p plan) error {
 	}
 	defer dir.Close()
 	// These files are about to get new stamps, which would hide a modification.
+	touched := slices.Collect(maps.Keys(u.renamed))
 	for _, i := range p.put {
-		if old, ok := position(u.old, u.files[i].Path); ok && u.old[old].Kind != tree.Hardlink {
+		touched = append(touched, u.files[i].Path)
+	}
+	for _, path := range touched {
+		if old, ok := position(u.old, path); ok && u.old[old].Kind != tree.Hardlink {
 			stamp, err := dir.Stamp(u.old[old].Path)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err

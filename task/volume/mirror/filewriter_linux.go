@@ -37,6 +37,14 @@ func (w *fileWriter) open(path string, size int64, fresh bool) (err error) {
 	return w.file.Truncate(size)
 }
 
+func (w *fileWriter) rename(from, to string) error {
+	if w.dir == nil {
+		return nil
+	}
+	w.step()
+	return w.dir.Rename(from, to)
+}
+
 func (w *fileWriter) write(data []byte, offset int64) error {
 	if w.file == nil {
 		return nil

@@ -30,6 +30,7 @@ const (
 	frameData               // extents; their bytes follow the frame
 	frameEnd                // of an index: version; of an answer: digest of the tree, pause
 	frameError              // why the sender gave up
+	frameRename             // a path that the new tree lacks, and the new name of its file; a frameFile may follow
 )
 
 const (

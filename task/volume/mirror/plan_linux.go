@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -71,9 +72,13 @@ func (u *update) space(p plan) int64 {
 	for i := range u.files {
 		need += int64(128 + len(u.files[i].Path) + 24*len(u.files[i].Extents))
 	}
+	former := map[string]string{}
+	for from, to := range u.renamed {
+		former[to] = from
+	}
 	for path, extents := range u.written {
 		var had []tree.Range
-		if f := find(u.old, path); f != nil {
+		if f := find(u.old, cmp.Or(former[path], path)); f != nil {
 			had = tree.Ranges(f.Extents)
 		}
 		for _, r := range tree.Subtract(tree.Ranges(extents), had) {
@@ -86,6 +91,12 @@ func (u *update) space(p plan) int64 {
 // apply carries out a plan in dir, with content in between, and returns the new index.
 // The tree is then on disk. With syncAll, that includes files which the plan does not name.
 func (r *Replica) apply(dir *tree.Dir, u *update, p plan, syncAll bool, content func() error) (index, error) {
+	for from, to := range u.renamed { // before their old names are removed
+		r.step()
+		if err := dir.Rename(from, to); err != nil {
+			return index{}, err
+		}
+	}
 	for _, path := range p.remove {
 		r.step()
 		if err := dir.Remove(path); err != nil {

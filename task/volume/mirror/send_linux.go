@@ -53,7 +53,7 @@ type sender struct {
 }
 
 func (s *sender) send(ctx context.Context, known []tree.File, dir string, o SendOptions) error {
-	options := tree.Options{Known: known, Store: s.store, Busy: o.Busy, SpoolDir: o.SpoolDir}
+	options := tree.Options{Known: known, Store: s.store, Busy: o.Busy, Renames: true, SpoolDir: o.SpoolDir}
 	if o.Pause != nil {
 		options.Pause = func(ctx context.Context) (func() error, error) {
 			if err := s.w.Flush(); err != nil { // do not pause for a receiver that is gone
@@ -89,6 +89,9 @@ func (s *sender) send(ctx context.Context, known []tree.File, dir string, o Send
 
 // store sends the changes of one file's content.
 func (s *sender) store(ctx context.Context, c *tree.Content) ([]tree.Extent, error) {
+	if c.From != "" {
+		s.w.frame(frameRename, tree.AppendString(tree.AppendString(s.w.body, c.From), c.Path))
+	}
 	var fresh uint64
 	if len(c.Known) == 0 {
 		fresh = 1

@@ -15,6 +15,8 @@ type update struct {
 	files   []tree.File              // the new tree
 	written map[string][]tree.Extent // the content of files that the answer wrote to, also of removed ones
 	changed []string                 // paths that are new, removed, or have other metadata
+	renamed map[string]string        // new names by the old ones; the new ones are in written, too
+	linked  map[string]bool          // the old files with further names, once there is a rename
 	stats   Stats
 }
 
@@ -23,8 +25,12 @@ func readUpdate(ctx context.Context, r *frameReader, old []tree.File, w *fileWri
 	defer func() { err = errors.Join(err, w.close()) }()
 	u = &update{old: old, files: make([]tree.File, 0, len(old)), written: map[string][]tree.Extent{}}
 	kind, err := r.next()
-	for err == nil && kind == frameFile {
-		kind, err = u.readFile(ctx, r, w, progress)
+	for err == nil && (kind == frameFile || kind == frameRename) {
+		if kind == frameFile {
+			kind, err = u.readFile(ctx, r, w, progress)
+		} else {
+			kind, err = u.readRename(r, w)
+		}
 	}
 	for ; err == nil && (kind == frameEntry || kind == frameRemove); kind, err = r.next() {
 		var f tree.File
@@ -144,7 +150,7 @@ func (u *update) finish(r *frameReader) error {
 	sum := r.number()
 	u.stats.Pause = time.Duration(r.Size("pause"))
 	u.stats.Files, u.stats.Bytes = size(u.files)
-	if err := errors.Join(r.Err, checkTree(u.files)); err != nil {
+	if err := errors.Join(r.Err, checkTree(u.files), u.checkRenames()); err != nil {
 		return err
 	}
 	if len(u.files) == 0 || sum != digest(u.files) {

@@ -33,6 +33,9 @@ type Options struct {
 	// Busy, without Pause, reads a directory while it is written. The result is a valid tree,
 	// but not that of one point in time.
 	Busy bool
+	// Renames lets a file start from what is stored under its former name; see Content.From. It has
+	// no effect with Pause or Busy, where a later pass could find that name in use again.
+	Renames bool
 	// SpoolDir takes the last changes. Reflinks need it on the directory's mount.
 	SpoolDir string
 }
@@ -152,6 +155,10 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 	if err != nil {
 		return err
 	}
+	var former map[string]*File
+	if c.Renames && c.Pause == nil && !c.Busy {
+		former = formerNames(c.files, found)
+	}
 	known, n := c.files, 0
 	for i := range found {
 		f := &found[n] // files that vanish are left out
@@ -166,6 +173,12 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 			*f = known[0]
 		case same:
 			err = c.read(ctx, f, known[0].Extents, take)
+		case former[f.Path] != nil:
+			old := former[f.Path]
+			err = c.read(ctx, f, old.Extents, func(ctx context.Context, f *File, content *Content) error {
+				content.From = old.Path
+				return take(ctx, f, content)
+			})
 		default:
 			err = c.read(ctx, f, nil, take)
 		}

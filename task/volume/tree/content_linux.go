@@ -27,6 +27,7 @@ func getBuffer(size int64) *[]byte {
 // Content is the part of a regular file that a capture has to store.
 type Content struct {
 	Path    string
+	From    string // the former name of a renamed file, under which Known is stored
 	Size    int64
 	Known   []Extent // what is stored for this path so far; must not be modified
 	Kept    []Extent // those of Known that the file still has; must not be modified
