@@ -14,7 +14,7 @@ import (
 
 // limitedMove measures how fast a move with --limit sends, by the counter of its host's network interface.
 func (m *many) limitedMove(ctx context.Context, _ *lab) error {
-	const size, limit = 160e6, "20MB/s"
+	const size, limit = 160e6, "20MB/s" // of 1024 × 1024 bytes, as in Docker's limits: 21.0 of the MB here
 	v, err := m.newVolume(ctx, "limited", "/data", testbed.WebV1)
 	if err != nil {
 		return err
