@@ -30,6 +30,7 @@ const (
 	frameData               // extents; their bytes follow the frame
 	frameEnd                // of an index: version; of an answer: digest of the tree, pause
 	frameError              // why the sender gave up
+	frameRename             // a path that the new tree lacks, and the new name of its file; a frameFile may follow
 )
 
 const (
@@ -38,8 +39,9 @@ const (
 	// blockSize is the unit of change: two pages of PostgreSQL, or one of InnoDB.
 	blockSize = 16 << 10
 	maxData   = 32 * blockSize // after one frame
-	// bufferSize is well below maxData, so that most data bypasses the buffer.
-	bufferSize = 32 << 10
+	// bufferSize is below maxData, so that most data of large files bypasses the buffer. It holds
+	// many small files, as each read and write of a connection wakes several goroutines.
+	bufferSize = 256 << 10
 )
 
 // checksum continues the checksum of the frames before, so that a lost or repeated frame

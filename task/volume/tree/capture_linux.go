@@ -33,6 +33,9 @@ type Options struct {
 	// Busy, without Pause, reads a directory while it is written. The result is a valid tree,
 	// but not that of one point in time.
 	Busy bool
+	// Renames lets a file start from what is stored under its former name; see Content.From. It has
+	// no effect with Pause or Busy, where a later pass could find that name in use again.
+	Renames bool
 	// SpoolDir takes the last changes. Reflinks need it on the directory's mount.
 	SpoolDir string
 }
@@ -152,6 +155,10 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 	if err != nil {
 		return err
 	}
+	var former map[string]*File
+	if c.Renames && c.Pause == nil && !c.Busy {
+		former = formerNames(c.files, found)
+	}
 	known, n := c.files, 0
 	for i := range found {
 		f := &found[n] // files that vanish are left out
@@ -166,6 +173,12 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 			*f = known[0]
 		case same:
 			err = c.read(ctx, f, known[0].Extents, take)
+		case former[f.Path] != nil:
+			old := former[f.Path]
+			err = c.read(ctx, f, old.Extents, func(ctx context.Context, f *File, content *Content) error {
+				content.From = old.Path
+				return take(ctx, f, content)
+			})
 		default:
 			err = c.read(ctx, f, nil, take)
 		}
@@ -200,18 +213,23 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		return errWritten
 	}
 	walked, idle := f.Stamp, age(h.Stamp, now)
-	if err := h.readMetadata(); err != nil {
-		return c.dir.fail("read", f.Path, err)
+	var content *Content
+	var fd int
+	if h.Kind == Regular {
+		if fd, err = h.open(unix.O_RDONLY); err != nil {
+			return c.dir.fail("open", f.Path, err)
+		}
+		content = &Content{Path: f.Path, Size: h.Size, Known: known, source: os.NewFile(uintptr(fd), filepath.Join(c.dir.path, f.Path))}
+		defer content.source.Close()
+	}
+	if content == nil || !hasNoXattrs(fd) {
+		if err := h.readMetadata(); err != nil {
+			return c.dir.fail("read", f.Path, err)
+		}
 	}
 	*f = h.File
 	trusted := c.reliable && idle > 0
-	if f.Kind == Regular {
-		fd, err := h.open(unix.O_RDONLY)
-		if err != nil {
-			return c.dir.fail("open", f.Path, err)
-		}
-		content := &Content{Path: f.Path, Size: f.Size, Known: known, source: os.NewFile(uintptr(fd), filepath.Join(c.dir.path, f.Path))}
-		defer content.source.Close()
+	if content != nil {
 		trusted = trusted && (hasNoWriter(fd) || c.live && idle > directWriteTime && exposeWriters(fd))
 		if content.data, err = dataRanges(fd, f.Size); err != nil {
 			return c.dir.fail("find the holes of", f.Path, err)
