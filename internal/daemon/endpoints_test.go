@@ -56,6 +56,8 @@ func TestEndpointRules(t *testing.T) {
 		"POST /shoal/image/send":        {rpc.Nodes, rpc.AnyNode},
 		"POST /shoal/image/permit":      {rpc.Nodes, rpc.Leader},
 		"POST /shoal/image/turn":        {rpc.Nodes, rpc.Leader},
+		"POST /shoal/volume/copy":       {rpc.Nodes, rpc.AnyNode},
+		"POST /shoal/volume/permit":     {rpc.Nodes, rpc.Leader},
 		"POST /shoal/token":             {rpc.Anyone, rpc.Leader},
 		"POST /shoal/certificate":       {rpc.Nodes, rpc.Leader},
 		" /shoal/api/{rest...}":         {rpc.OnlyManagers, rpc.AnyNode},
@@ -150,7 +152,7 @@ func call(ctx context.Context, rt http.RoundTripper, method, path string, header
 // allEndpoints returns a manager's endpoints, with stubs for those of other parts.
 func allEndpoints(m *manager) []rpc.Endpoint {
 	nothing := func(*http.Request) (any, error) { return struct{}{}, nil }
-	return m.endpoints(nothing, nothing, nil, http.NotFoundHandler(), http.NotFoundHandler())
+	return m.endpoints(nothing, nothing, nil, nil, http.NotFoundHandler(), http.NotFoundHandler())
 }
 
 // probes returns the endpoints with their rules, and handlers that report that they

@@ -22,6 +22,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/doctor/collect"
 	"shoal/task/images"
+	"shoal/task/volume"
 )
 
 // TestWhoMayCallAWorker sends requests for all endpoints of workers and managers to a
@@ -37,8 +38,8 @@ func TestWhoMayCallAWorker(t *testing.T) {
 		"m1": {NodeID: "m1", Manager: true}, "w1": {NodeID: "w1"}, "demoted": {NodeID: "demoted"},
 	}})
 
-	own := workerEndpoints(nil, nil, nil)
-	paths := []string{collect.PathProbe, membership.PathEpoch, images.PathDescribe, images.PathSend}
+	own := workerEndpoints(nil, nil, nil, nil)
+	paths := []string{collect.PathProbe, membership.PathEpoch, images.PathDescribe, images.PathSend, volume.PathCopy}
 	if len(own) != len(paths) {
 		t.Errorf("a worker answers %+v", own)
 	}

@@ -190,7 +190,9 @@ func (b *scaleBench) start(how cluster.Start) {
 			b.t.Errorf("the manager ended: %v", err)
 		}
 	})
-	work.Go(func() { _ = rpc.Serve(ctx, p.node.Port, l.rules, l.endpoints(nil, nil, nil, nil, nil), zap.NewNop()) })
+	work.Go(func() {
+		_ = rpc.Serve(ctx, p.node.Port, l.rules, l.endpoints(nil, nil, nil, nil, nil, nil), zap.NewNop())
+	})
 	work.Go(func() {
 		_ = p.node.Raft.RunAsLeader(ctx, func(ctx context.Context) error {
 			for ctx.Err() == nil {
