@@ -73,7 +73,7 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 		return err
 	}
 	defer unlock()
-	defer context.AfterFunc(ctx, func() { // ends what blocks
+	defer interruptAt(ctx, func() {
 		_, _ = control.SetReadDeadline(time.Now()), control.SetWriteDeadline(time.Now())
 	})()
 	to, err := a.createFor(ctx, copyPrefix, o.Volume)
@@ -99,6 +99,21 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 		return errdefs.ErrUnavailable.WithMessage(err.Error())
 	}
 	return a.commit(ctx, replica, to, from+o.Transfer, o)
+}
+
+// interruptAt calls interrupt when ctx ends, but never after stop has returned: net/http panics if a
+// response is touched after its handler.
+func interruptAt(ctx context.Context, interrupt func()) (stop func()) {
+	done := make(chan struct{})
+	prevent := context.AfterFunc(ctx, func() {
+		defer close(done)
+		interrupt()
+	})
+	return func() {
+		if !prevent() {
+			<-done
+		}
+	}
 }
 
 // commit changes a copy once it is known that all of the transfer can: some new and some old are of no use.
