@@ -63,6 +63,9 @@ func restoreFlags() flags.Set {
 
 // request returns what the flags say of a target. Without one, the cluster uses the volume's last.
 func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupRequest, err error) {
+	if strings.ContainsAny(in.Args[0], "/:") {
+		return r, fmt.Errorf("%q is no name of a volume: that comes first, and then the TARGET", in.Args[0])
+	}
 	if len(in.Args) < 2 {
 		if i := slices.IndexFunc(targetFlags(), func(f *flags.Flag) bool { return in.Changed(f.Long) }); i >= 0 {
 			err = fmt.Errorf("--%s needs the TARGET, after the name of the volume", targetFlags()[i].Long)

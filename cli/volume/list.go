@@ -131,12 +131,12 @@ func page(s api.VolumeStatus) *format.Page {
 		line("Under way", strings.TrimSuffix(fmt.Sprintf("%s, %s, %s so far; to %s", op.Kind, op.Phase, size(op.Bytes), op.Node), "; to "))
 	}
 	if o := s.Outcome; o != nil && o.Failed {
-		line("Last", fmt.Sprintf("%s %s failed: %s", o.Kind, ago(o.At), o.Text))
+		line("Last", fmt.Sprintf("%s, failed %s: %s", o.Kind, ago(o.At), o.Text))
 	} else if o != nil {
-		line("Last", fmt.Sprintf("%s %s: %s", o.Kind, ago(o.At), o.Text))
+		line("Last", fmt.Sprintf("%s, %s: %s", o.Kind, ago(o.At), o.Text))
 	}
 	for _, f := range s.Former {
-		line("Not in use", fmt.Sprintf("volume %s on %s, with the data of until %s", f.Volume, f.Node, f.Until.UTC().Format(time.DateTime+" MST")))
+		line("Not in use", fmt.Sprintf("volume %s on %s, since %s", f.Volume, f.Node, f.Until.UTC().Format(time.DateTime+" MST")))
 	}
 	for _, problem := range problems(s) {
 		line("Problem", problem)

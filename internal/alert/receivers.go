@@ -108,8 +108,10 @@ func validateMail(r *api.ReceiverSpec, to *url.URL) error {
 		r.From = cmp.Or(r.From, user)
 	}
 	switch {
-	case len(r.To) == 0 || r.From == "":
-		return control.Invalid("email needs --to and --from")
+	case len(r.To) == 0:
+		return control.Invalid("email needs --to")
+	case r.From == "":
+		return control.Invalid("email needs --from, the sender's address")
 	case (user == "") != (r.Secret == ""):
 		return control.Invalid("to log in, the server needs both: a user, as in smtp://USER@HOST, and the password in --secret-file")
 	}

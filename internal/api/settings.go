@@ -93,6 +93,9 @@ func ReadSettings(labels map[string]string) (Settings, error) {
 		}
 		names = append(names, HTTPLabel)
 		label := slices.Min(slices.Collect(maps.Keys(unknown)))
+		if slices.Contains(volumeLabels(), label) {
+			return s, fmt.Errorf("label %q is a setting of a volume: put it under the volume's labels, or in volume-label of --mount", label)
+		}
 		if near := nearest.Word(label, names); near != "" && label != SettingPrefix {
 			return s, fmt.Errorf("label %q: no such setting; did you mean %s?", label, near)
 		}

@@ -59,7 +59,7 @@ func (v *Volume) CopyOn(nodeID string) (VolumeCopy, bool) {
 
 // VolumeMissing says that the home of a volume has lost it, and what to do.
 func VolumeMissing(name, node string) string {
-	return fmt.Sprintf("volume %s is gone from its home %s: bring it back with \"shoal volume failover --force\" or \"restore\", or start anew with \"shoal volume update --force --home %[2]s %[1]s\"", name, node)
+	return fmt.Sprintf("volume %s is gone from its home %s: if it has a copy, \"shoal volume failover --force\" brings it back, and \"restore\" if it has a backup; \"shoal volume update --force --home %[2]s %[1]s\" starts anew", name, node)
 }
 
 // VolumeState says whether tasks can use a volume.
@@ -199,6 +199,9 @@ type VolumeBackup struct {
 	VerifiedAt time.Time `json:",omitzero"`
 	// DueFrom is when the last complete backup of the plan began.
 	DueFrom time.Time `json:",omitzero"`
+	// EarlierAt is set if the volume has got other data than its backups had until then. The plan
+	// removes none from then on.
+	EarlierAt time.Time `json:",omitzero"`
 	// FailedAt and Problem are set if the last attempt of the plan failed.
 	FailedAt time.Time `json:",omitzero"`
 	Problem  string    `json:",omitempty"`

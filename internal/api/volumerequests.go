@@ -42,8 +42,8 @@ type CopyStatus struct {
 // FormerStatus is data that a node has kept, and that the cluster does not use.
 type FormerStatus struct {
 	Node   string
-	Volume string // its name in the node's engine
-	Until  time.Time
+	Volume string    // its name in the node's engine
+	Until  time.Time // of the cluster's use; a node that was cut off may have written more
 }
 
 // OperationStatus is what clients see of an operation.
@@ -63,6 +63,7 @@ type BackupStatus struct {
 	Verify     bool          `json:",omitempty"`
 	At         time.Time     `json:",omitzero"`
 	VerifiedAt time.Time     `json:",omitzero"`
+	EarlierAt  time.Time     `json:",omitzero"` // see VolumeBackup
 	Problem    string        `json:",omitempty"`
 }
 

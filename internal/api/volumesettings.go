@@ -120,6 +120,9 @@ func (s *VolumeSettings) read(label, value string) (err error) {
 	case AfterBackupLabel:
 		s.After = value
 	default:
+		if slices.ContainsFunc(KnownSettings, func(k Setting) bool { return k.Label == label }) {
+			return errors.New("that is a setting of a service: put it under deploy.labels, or in --label")
+		}
 		if near := nearest.Word(label, volumeLabels()); near != "" {
 			return errors.New("no such setting of a volume; the nearest is " + near)
 		}

@@ -37,6 +37,7 @@ func TestBadVolumeSettings(t *testing.T) {
 		"shoal.copies.every=10ms":         "a duration of 1s or more",
 		"shoal.copies.limit=fast":         "label shoal.copies.limit=fast: ",
 		"shoal.copies.failover=-1s":       "or manual",
+		"shoal.exclusive=true":            "a setting of a service",
 		"shoal.copys=2":                   "the nearest is shoal.copies",
 		"shoal.something-unheard-of=1":    "there are shoal.home, ",
 		"shoal.home=false,shoal.copies=2": "copies and backups need a home",

@@ -29,7 +29,7 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 			if old.Volume == v.Name {
 				continue // it is not set aside yet, and may still be the only data
 			}
-			f.warn(CheckVolumes, v.Name, fmt.Sprintf("node %s has data of until %s, which is not in use", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
+			f.warn(CheckVolumes, v.Name, fmt.Sprintf("node %s has data that the swarm has not used since %s", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
 				fmt.Sprintf(`take from it what you need, then "docker volume rm %s" there`, old.Volume))
 		}
 		switch b := v.Backup; {
@@ -41,6 +41,9 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 			f.warn(CheckVolumes, v.Name, "its last backup failed: "+oneLine(b.Problem), `remove the cause, then try with "shoal volume backup `+v.Name+`"`)
 		case b.Overdue(now), b.Every == 0 && now.Sub(b.At) > staleBackup && len(v.Services) > 0:
 			f.warn(CheckVolumes, v.Name, "was last backed up "+span(now.Sub(b.At))+" ago", `"shoal volume backup --every 1d `+v.Name+`" does it now, and each day`)
+		case !b.EarlierAt.IsZero():
+			f.warn(CheckVolumes, v.Name, "has other data than its backups had until "+b.EarlierAt.UTC().Format(time.DateTime+" MST")+", so none is removed any more",
+				`"shoal volume backups `+v.Name+`" lists them; once they may go, set --every and --keep again`)
 		}
 		if len(*f) == before {
 			fine++
@@ -58,7 +61,13 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 }
 
 func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
-	if has := 1 + len(v.Copies); has < v.WantedCopies && v.Problem == "" {
+	has := 1
+	for _, c := range v.Copies {
+		if !c.Down {
+			has++
+		}
+	}
+	if has < v.WantedCopies && v.Problem == "" {
 		f.warn(CheckVolumes, v.Name, fmt.Sprintf("should be on %d nodes, and is on %d", v.WantedCopies, has), "make more nodes ready and active, or lower its label "+api.CopiesLabel)
 	}
 	for _, c := range v.Copies {

@@ -25,7 +25,9 @@ func TestVolumes(t *testing.T) {
 		{func(v *status) { v.Copies[0].Problem = "no space" }, "its last copy to n2 failed: no space"},
 		{func(v *status) { v.Copies[0].At = ago(time.Hour) }, "its copy on n2 is "},
 		{func(v *status) { v.Copies[0].At = time.Time{} }, fine}, // the first transfer may take long
-		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has data of until 2026-01-02 03:04:05 UTC"},
+		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has data that the swarm has not used since 2026-01-02 03:04:05 UTC"},
+		{func(v *status) { v.Copies[0].Down = true }, "should be on 2 nodes, and is on 1"},
+		{func(v *status) { v.Backup.EarlierAt = now }, "so none is removed any more"},
 		{func(v *status) { v.Backup = nil }, "none was ever made of data"},
 		{func(v *status) { v.Backup, v.Services = nil, nil }, fine},
 		{func(v *status) { v.Backup.Problem = "no route" }, "its last backup failed: no route"},

@@ -1,16 +1,19 @@
 package volumeapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/nearest"
 	"shoal/service/volumes"
 )
 
@@ -44,7 +47,28 @@ func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use
 			}
 		}
 	}
-	return nil, control.NotFound(api.KindVolume, name)
+	return nil, notFound(v, name)
+}
+
+// notFound says that there is no volume of a name, and what its user may have meant.
+func notFound(v *store.View, name string) error {
+	var all, meant []string
+	err := control.NotFound(api.KindVolume, name)
+	svc, isService := v.Services.One(store.ByName, name)
+	for vol := range v.Volumes.All() {
+		if i := slices.IndexFunc(vol.Former, func(h api.FormerHome) bool { return h.Aside == name }); i >= 0 && name != "" {
+			return fmt.Errorf("%w: only the engine of node %s has it, and \"docker volume\" there works with it", err, control.NodeName(v, vol.Former[i].NodeID))
+		}
+		if all = append(all, vol.Name); strings.HasSuffix(vol.Name, "_"+name) || isService && slices.Contains(vol.Services, svc.ID) {
+			meant = append(meant, vol.Name)
+		}
+	}
+	slices.Sort(all)
+	slices.Sort(meant)
+	if near := cmp.Or(strings.Join(meant[:min(len(meant), 3)], " or "), nearest.Word(name, all)); near != "" {
+		return fmt.Errorf("%w; did you mean %s?", err, near)
+	}
+	return err
 }
 
 // idle returns an error unless a volume is ready, and has no operation.
@@ -131,7 +155,7 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 			return err
 		}
 		if facts = answers[home].Volumes[name]; !facts.HasData && !change.Force {
-			return refuse("node %s has no data of volume %s: \"shoal volume move\" brings it there; with --force, tasks start with an empty volume, and its copies become empty", change.Home, name)
+			return refuse("node %s has no data of volume %s: \"shoal volume move\" brings it there from a home that is up; with --force, tasks start with an empty volume, and its copies become empty", change.Home, name)
 		}
 	}
 	return update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
@@ -150,7 +174,7 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 		}
 		if b := u.Backup; change.NoSchedule && b != nil {
 			b = api.Clone(b)
-			b.Plan.Every, b.Problem = 0, ""
+			b.Plan.Every, b.EarlierAt, b.Problem = 0, time.Time{}, ""
 			u.Edit().Backup = b
 		}
 		return volumes.Group{u}, relabel(u, change)

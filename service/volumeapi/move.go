@@ -191,9 +191,9 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 			return nil, refuse("node %s has no complete copy of volume %s", m.Node, strings.Join(g.Names(), " with "))
 		case m.Force || u.Operation != nil:
 		case survey.Up(u.Home):
-			return nil, refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; with --force, the service goes back to the data of its copy", survey.NodeName(u.Home), u.Name)
+			return nil, refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; if the data there is gone or damaged, --force goes back to that of its copy", survey.NodeName(u.Home), u.Name)
 		case home != nil && home.HostUp:
-			return nil, refuse("the host of node %s answers, so the service probably still runs there: start its daemon; with --force, it goes back to the data of its copy", survey.NodeName(u.Home))
+			return nil, refuse("the host of node %s answers, so nothing is lost: start its daemon; with --force, the service goes back to the data of its copy", survey.NodeName(u.Home))
 		}
 		started.Volumes, started.Node, started.Warnings = g.Names(), survey.NodeName(to), nil
 		if why := refusals(v, g)(to); why != "" {

@@ -75,6 +75,8 @@ func fate(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) (te
 		return "needs no home, as its driver says where its data is"
 	case vol.Problem != "":
 		return "tasks wait: " + vol.Problem
+	case vol.Home == "" && vol.Backup != nil:
+		text = "starts empty, as no node has its data; its backups stay, and \"shoal volume restore\" brings one back"
 	case vol.Home == "":
 		text = "is new, and the node of its first task becomes its home"
 	default:
@@ -84,7 +86,7 @@ func fate(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) (te
 		settings = vol.Settings()
 	}
 	if settings.Copies > 1 {
-		text += fmt.Sprintf("; %d nodes have its data, copied every %s", settings.Copies, settings.CopyEvery)
+		text += fmt.Sprintf("; %d nodes are to have its data, copied every %s", settings.Copies, settings.CopyEvery)
 	}
 	return text
 }

@@ -16,11 +16,11 @@ func TestPreview(t *testing.T) {
 	w.answers["node3"].Volumes["share"] = api.VolumeFacts{Exists: true, Driver: "nfs"}
 	before := w.View().Index
 	for want, mount := range map[string]option{
-		"new: is new, and the node of its first task becomes its home":                                                                            mounts("new"),
-		"once: is on node n2, and tasks run there; 2 nodes have its data, copied every 5m0s":                                                      mounts("once", "shoal.copies=2"),
-		"once: each node has its own":                                                                                                             mounts("once", "shoal.home=false"),
-		"share: needs no home, as its driver says where its data is":                                                                              mounts("share"),
-		"d{{.Task.Slot}}: each slot has its own, and its task stays with it":                                                                      mounts("d{{.Task.Slot}}"),
+		"new: is new, and the node of its first task becomes its home":                              mounts("new"),
+		"once: is on node n2, and tasks run there; 2 nodes are to have its data, copied every 5m0s": mounts("once", "shoal.copies=2"),
+		"once: each node has its own":                                        mounts("once", "shoal.home=false"),
+		"share: needs no home, as its driver says where its data is":         mounts("share"),
+		"d{{.Task.Slot}}: each slot has its own, and its task stays with it": mounts("d{{.Task.Slot}}"),
 		`twice: tasks wait: it has data on n2 and n3: choose with "shoal volume update --home NODE twice", or give it the label shoal.home=false`: mounts("twice"),
 	} {
 		got, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{{Spec: controltest.Spec("db", mount)}})

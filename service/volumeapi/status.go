@@ -56,7 +56,7 @@ func Get(ctx context.Context, c *control.Control, name string, measure bool) (ap
 	all := List(ctx, c, false)
 	i := slices.IndexFunc(all, func(s api.VolumeStatus) bool { return s.Name == name })
 	if i < 0 {
-		return api.VolumeStatus{}, control.NotFound(api.KindVolume, name)
+		return api.VolumeStatus{}, notFound(c.Visible(), name)
 	}
 	if measure {
 		measured(ctx, c, all[i:i+1])
@@ -109,12 +109,12 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		}
 	}
 	for _, h := range u.Former {
-		if !h.Moved {
+		if !h.Moved && !survey.Mounted(h.Aside) {
 			s.Former = append(s.Former, api.FormerStatus{Node: survey.NodeName(h.NodeID), Volume: cmp.Or(h.Aside, u.Name), Until: h.Until})
 		}
 	}
 	if b := u.Backup; b != nil {
-		s.Backup = &api.BackupStatus{Target: b.Plan.Target.URL, Every: b.Plan.Every, Keep: b.Plan.Keep, Verify: b.Plan.Verify, At: b.At, VerifiedAt: b.VerifiedAt, Problem: b.Problem}
+		s.Backup = &api.BackupStatus{Target: b.Plan.Target.URL, Every: b.Plan.Every, Keep: b.Plan.Keep, Verify: b.Plan.Verify, At: b.At, VerifiedAt: b.VerifiedAt, EarlierAt: b.EarlierAt, Problem: b.Problem}
 	}
 	switch op := u.Operation; {
 	case op != nil:

@@ -58,6 +58,9 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	if !op.Scheduled && (op.Backup.Every > 0 || b.Plan.Every == 0) {
 		b.Plan = *op.Backup
 		b.Plan.Target.SSHHostKey = r.SSHHostKey
+		if b.Plan.Keep > 0 {
+			b.EarlierAt = time.Time{}
+		}
 	}
 	if b.Plan.Target.URL == op.Backup.Target.URL {
 		b.DueFrom, b.FailedAt, b.Problem = op.Since, time.Time{}, ""
@@ -72,6 +75,16 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	}
 	u.Edit().Backup, u.Bytes = b, saved.Bytes
 	u.end(text, false, p.now)
+}
+
+// spareBackups is for a volume that goes on with other data, or with none: backups of that must not
+// displace those of the earlier data until a user says so.
+func (u *Use) spareBackups() {
+	if u.Created && u.Backup != nil && u.Backup.Plan.Keep > 0 {
+		b := api.Clone(u.Backup)
+		b.Plan.Keep, b.EarlierAt = 0, b.At
+		u.Edit().Backup = b
+	}
 }
 
 // download has the next home restore a backup beside the volume, which stays in use meanwhile.

@@ -64,6 +64,37 @@ func TestBackups(t *testing.T) {
 			w.await("the problem is gone", func() bool { return w.volume("data").Backup.Problem == "" })
 			w.hasBackups(2)
 		},
+		"those of earlier data are not displaced": func(w *world) {
+			keep := func() {
+				r := api.BackupRequest{BackupPlan: plan(time.Hour)}
+				r.Keep = 2
+				_, err := volumeapi.BackUp(w.ctx, w.Control, "data", r)
+				w.must(err)
+				w.await("two are kept", func() bool { b := w.volume("data").Backup; return b != nil && b.Plan.Keep == 2 && b.EarlierAt.IsZero() })
+			}
+			anew := func(start func()) {
+				w.removeByHand("n1", "data")
+				w.forgetData("data")
+				start()
+				w.runs("db", "n1")
+				w.rest()
+				if b := w.volume("data").Backup; b.Plan.Keep != 0 || b.EarlierAt.IsZero() || b.Plan.Every != time.Hour {
+					w.t.Fatalf("%+v", b)
+				}
+			}
+			w.deploy("db", "n1", mounts("data"))
+			keep()
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			anew(func() { w.create("db", mounts("data"), constrained("node.hostname==n1")) })
+			keep()
+			w.change("db", replicas(0))
+			time.Sleep(time.Minute)
+			anew(func() {
+				w.must(w.setHome("data", "n1", true))
+				w.change("db", replicas(1))
+			})
+		},
 		"no schedule without a first backup": func(w *world) {
 			w.deploy("db", "n1", mounts("data"))
 			w.failJobs(api.JobBackup, false)

@@ -50,6 +50,9 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts) {
 	if u.explain(at.Problem); at.Problem != "" {
 		return
 	}
+	if u.Home != at.Home || !at.Created {
+		u.spareBackups()
+	}
 	v := u.Edit()
 	if v.Home != at.Home {
 		v.Fresh, v.Notice, v.Bytes = false, "", 0
@@ -65,6 +68,9 @@ func (u *Use) SetHome(nodeID string, facts api.VolumeFacts, now time.Time) {
 	if u.Operation != nil {
 		u.abandonArrival()
 		u.end("another home was chosen", true, now)
+	}
+	if u.Home != nodeID || !facts.HasData {
+		u.spareBackups()
 	}
 	u.changeHome(nodeID, now, false)
 	v := u.Edit()

@@ -173,6 +173,14 @@ func (s *Survey) Add(name string) *Use {
 // Volume returns the volume of a name; nil if it has no home, and gets none.
 func (s *Survey) Volume(name string) *Use { return s.byName[name] }
 
+// Mounted reports whether a service mounts a volume of this name, with or without a home.
+func (s *Survey) Mounted(name string) bool {
+	for range s.view.Services.By(store.ByVolume, name) {
+		return name != ""
+	}
+	return false
+}
+
 // Group is the volumes with the same home that tasks mount together, by name. They move together, and
 // their copies are of the same moment: a database may have its log in one, and its tables in another.
 type Group []*Use

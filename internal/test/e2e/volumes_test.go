@@ -87,7 +87,7 @@ func TestVolumes(t *testing.T) {
 	if kept, err := os.ReadFile(volumeFile(a, back.Former[0].Volume, "log")); err != nil || strings.Count(string(kept), "\n") <= db.starts()[3].data {
 		t.Errorf("the former home has kept %d bytes: %v", len(kept), err)
 	}
-	contains(t, m.Shoal("doctor").Stdout, "node h2 has data of until", "docker volume rm "+back.Former[0].Volume, "none was ever made of shop_data, shop_wal")
+	contains(t, m.Shoal("doctor").Stdout, "node h2 has data that the swarm has not used since", "docker volume rm "+back.Former[0].Volume, "none was ever made of shop_data, shop_wal")
 
 	refused(t, m.Shoal("volume", "rm", "shop_data"), "in use by service shop_db")
 	testbed.Must(t, m.Shoal("stack", "rm", "--detach=false", "shop"))
