@@ -56,7 +56,7 @@ var parts = []struct {
 	{"service/admission", []string{"cluster/store", "internal/control", "internal/policy", "service"}, "API operations change only the store; nodes follow it"},
 	{"service/serviceapi", []string{"cluster/clusterapi", "cluster/store", "internal/access", "internal/control", "lb/routeapi", "network/networkapi", "service"}, "API operations change only the store; nodes follow it"},
 	{"service/volumes", []string{"cluster/store", "internal/control", "service"}, "the leader decides only from the store, and from what nodes answer"},
-	{"service/volumeapi", []string{"cluster/store", "internal/control", "service"}, "API operations change only the store; nodes follow it"},
+	{"service/volumeapi", []string{"cluster/store", "internal/control", "internal/nearest", "service"}, "API operations change only the store; nodes follow it"},
 	{"service/fileapi", []string{"cluster/store", "internal/control", "service"}, "API operations change only the store; nodes follow it"},
 	{"internal/control/controltest", []string{"cluster", "internal/access", "internal/audit", "internal/control", "internal/policy", "network/networkapi", "service"}, "only tests import it"},
 	{"task", nil, "a worker depends only on its assignments"},
