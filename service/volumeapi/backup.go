@@ -108,7 +108,7 @@ func reader(c *control.Control, v *store.View, survey *volumes.Survey, ref strin
 func Backups(ctx context.Context, c *control.Control, name string, r api.BackupRequest) ([]api.VolumeSnapshot, error) {
 	v := c.View()
 	survey := volumes.NewSurvey(v)
-	if !validName.MatchString(name) {
+	if !validName(name) {
 		return nil, control.NotFound(api.KindVolume, name)
 	}
 	plan, err := planOf(r, survey.Volume(name), name)
@@ -134,7 +134,7 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 	if err != nil {
 		return api.Started{}, err
 	}
-	if !validName.MatchString(source) {
+	if !validName(source) {
 		return api.Started{}, control.NotFound(api.KindVolume, source)
 	}
 	plan, err := planOf(r, survey.Volume(source), source)

@@ -95,15 +95,18 @@ func notArrived(name string) string {
 	return fmt.Sprintf("if that lasts, \"shoal volume update --home NODE %s\" goes on with the data of an earlier home, and \"shoal volume failover %[1]s\" with another copy", name)
 }
 
-// validName matches what engines accept as the name of a volume, with room for what is set aside.
-var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,199}$`)
+// engineName matches what engines accept as the name of a volume. A count in it would slow every start down.
+var engineName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]+$`)
+
+// validName reports whether a volume can have a name, with room for what is set aside.
+func validName(name string) bool { return len(name) <= 200 && engineName.MatchString(name) }
 
 // findOrAdd returns a volume with a home, or one that is to get one.
 func findOrAdd(v *store.View, survey *volumes.Survey, name string) (*volumes.Use, error) {
 	if u := survey.Volume(name); u != nil {
 		return u, nil
 	}
-	if !validName.MatchString(name) {
+	if !validName(name) {
 		return nil, control.Invalid("volume name %q: must be 2 to 200 letters, digits, dots, dashes or underscores, and begin with a letter or digit", name)
 	}
 	return survey.Add(name), mayGetHome(v, name, nil)
