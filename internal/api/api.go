@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -386,105 +385,6 @@ type Task struct {
 	Iteration *uint64 `json:",omitempty"`
 }
 
-// Network is a network of the cluster: an overlay network, or a node-local one.
-type Network struct {
-	Meta
-	Spec    swarm.NetworkSpec
-	Subnets []Subnet // empty for a node-local network
-	VNI     uint32   // 0 for a node-local network
-	// IPv6 is what its IPv6 addresses begin with; zero if it has none. It is the cluster's IPv6Pool, or
-	// shorter if a user chose it.
-	IPv6 netip.Prefix `json:",omitzero"`
-}
-
-// OverlayDriver is the driver of networks that connect tasks on different nodes.
-const OverlayDriver = "overlay"
-
-// Driver returns the name of the network's driver.
-func (n *Network) Driver() string {
-	if d := n.Spec.DriverConfiguration; d != nil && d.Name != "" {
-		return d.Name
-	}
-	return OverlayDriver
-}
-
-// NodeLocal reports whether each node creates the network by itself, with a driver of
-// its engine such as macvlan. The engine then assigns the addresses.
-func (n *Network) NodeLocal() bool { return n.Driver() != OverlayDriver }
-
-// NodeLocalNetworks returns the node-local networks that a spec refers to.
-func NodeLocalNetworks(t *swarm.TaskSpec, get func(id string) (*Network, bool)) (out []*Network) {
-	for _, a := range t.Networks {
-		if n, ok := get(a.Target); ok && n.NodeLocal() {
-			out = append(out, n)
-		}
-	}
-	return out
-}
-
-// GrowthRanges returns the parts of the cluster's pools that contain the network's
-// subnets, including those that it may get later. It is empty if the user chose the
-// subnets, because such a network gets no others. An encrypted network has its subnets
-// close together: nodes drop unencrypted traffic to its whole growth range, as it may
-// contain subnets that they have not received yet, and that should not be half of a
-// company's addresses.
-func (n *Network) GrowthRanges(pools []netip.Prefix) []netip.Prefix {
-	if n.HasUserSubnets() || len(n.Subnets) == 0 {
-		return nil
-	}
-	if !n.Encrypted() {
-		return pools
-	}
-	first := n.Subnets[0].Prefix
-	for _, p := range pools {
-		if p.Contains(first.Addr()) {
-			return []netip.Prefix{netip.PrefixFrom(first.Addr(), max(p.Bits(), first.Bits()-nearby)).Masked()}
-		}
-	}
-	return nil
-}
-
-// nearby limits an encrypted network to 256 subnets: its prefix is 8 bits shorter than
-// theirs.
-const nearby = 8
-
-// HasUserSubnets reports whether the user chose the network's subnets.
-func (n *Network) HasUserSubnets() bool { return n.hasUserSubnet(false) }
-
-// OptionEncrypted is the driver option that encrypts the network's traffic between
-// nodes.
-const OptionEncrypted = "encrypted"
-
-// Encrypted reports whether the network's traffic between nodes is encrypted.
-func (n *Network) Encrypted() bool {
-	return n.Spec.DriverConfiguration != nil && Encrypts(n.Spec.DriverConfiguration.Options)
-}
-
-// Encrypts reports whether driver options ask for encryption. As in Docker, the option
-// needs no value.
-func Encrypts(options map[string]string) bool {
-	value, given := options[OptionEncrypted]
-	on, err := strconv.ParseBool(value)
-	return given && (on || err != nil)
-}
-
-// ContainerAttachment connects a standalone container to an attachable network. Its
-// node requests it when the container is connected, and releases it afterwards.
-type ContainerAttachment struct {
-	Meta
-	NodeID    string
-	NetworkID string
-	Wanted    netip.Addr   `json:",omitzero"`  // the address that the user asked for
-	Addr      netip.Prefix `json:",omitzero"`  // zero until allocated
-	Dual      bool         `json:",omitempty"` // see Attachment
-	Err       string       `json:",omitempty"` // why no address can be allocated
-	// Names are the container's names on the network, its own name first.
-	Names []string `json:",omitempty"`
-}
-
-// Kind implements Object.
-func (*ContainerAttachment) Kind() Kind { return KindContainerAttachment }
-
 // Kind implements Object.
 func (*Cluster) Kind() Kind { return KindCluster }
 
@@ -499,9 +399,6 @@ func (*Revision) Kind() Kind { return KindRevision }
 
 // Kind implements Object.
 func (*Task) Kind() Kind { return KindTask }
-
-// Kind implements Object.
-func (*Network) Kind() Kind { return KindNetwork }
 
 // Clone returns a shallow copy of an object, to be changed and stored.
 func Clone[T any](o *T) *T {
