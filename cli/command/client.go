@@ -41,6 +41,8 @@ type CLI struct {
 	// Visitor is set if the command runs for somebody who is not at this machine: a browser. It sends requests with their
 	// rights. Such a command must not use what is of this machine: files, variables, logins.
 	Visitor http.RoundTripper
+	// Checkout is set if a manager runs the command for a stack that follows a repository.
+	Checkout *Checkout
 	// headers are sent with every request; changes apply from the next one.
 	headers map[string]string
 	login   func() (*login.Login, error) // the login to use, with a token that works; nil for none

@@ -24,7 +24,9 @@ const (
 // Stack holds the specs of all objects that a project needs in a cluster. They refer to other objects by name, as only
 // the cluster knows their IDs.
 type Stack struct {
-	Name     string
+	Name string
+	// Source says where the files are from, if not from the user's disk: a commit, or an artifact in a registry.
+	Source   string
 	Networks []Network
 	// External are networks that must already exist.
 	External []string

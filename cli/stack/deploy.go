@@ -21,7 +21,7 @@ import (
 )
 
 func deployFlags() flags.Set {
-	return fileFlags(
+	return slices.Concat(buildFlags(), previewFlags(), fileFlags(
 		flags.Bool("detach", "d", "Exit immediately instead of waiting for the stack services to converge"),
 		flags.Uint("if-index", "Deploy only if the cluster is as \"stack plan\" saw it: the index it printed"),
 		flags.Bool("prune", "", "Prune services that are no longer referenced"),
@@ -29,7 +29,7 @@ func deployFlags() flags.Set {
 		flags.Var("resolve-image", "", "string", `Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`, resolveMode).WithDefault(`"always"`),
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		flags.Bool("with-registry-auth", "", "Send registry authentication details to Swarm agents"),
-	)
+	))
 }
 
 func resolveMode(value string) (string, error) {
@@ -44,9 +44,11 @@ func resolveMode(value string) (string, error) {
 // deployment is one run of stack deploy.
 type deployment struct {
 	*command.CLI
-	stack   *compose.Stack
-	resolve string
-	auth    bool
+	stack *compose.Stack
+	// asPreview is nil unless the stack is a preview of another.
+	asPreview *stackPreview
+	resolve   string
+	auth      bool
 	// conditional deployments never overwrite the changes of others: see OnlyIf.
 	conditional bool
 	// had holds the stack's services before the deployment, networks the IDs of networks, both by name.
@@ -59,26 +61,45 @@ type deployment struct {
 }
 
 func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
-	name := in.Args[0]
-	if err := validStacks(in.Args); err != nil {
+	if err := validStacks(in.Args[:1]); err != nil {
 		return err
 	}
-	stack, err := load(ctx, cli, in, name)
+	p, err := previewOf(in, in.Args[0])
 	if err != nil {
 		return err
 	}
-	d := &deployment{
+	stack, err := load(ctx, cli, in, p.stackName(in.Args[0]))
+	if err != nil {
+		return err
+	}
+	d := newDeployment(cli, stack, in)
+	d.asPreview = p
+	return d.run(ctx, in)
+}
+
+func newDeployment(cli *command.CLI, stack *compose.Stack, in command.Input) *deployment {
+	return &deployment{
 		CLI: cli, stack: stack, auth: in.Bool("with-registry-auth"), conditional: in.Changed("if-index"),
 		resolve: cmp.Or(in.Text("resolve-image"), "always"),
 		had:     map[string]swarm.Service{}, networks: map[string]string{}, failed: map[string]bool{},
 	}
+}
+
+// run deploys the stack, and waits for the result.
+func (d *deployment) run(ctx context.Context, in command.Input) error {
 	if err := requireManager(ctx, d.CLI); err != nil {
 		return err
 	}
 	if d.conditional {
-		if err := cli.OnlyIf(ctx, name, flags.Get[uint64](in.Set, "if-index")); err != nil {
+		if err := d.OnlyIf(ctx, d.stack.Name, flags.Get[uint64](in.Set, "if-index")); err != nil {
 			return err
 		}
+	}
+	if err := d.beginPreview(ctx); err != nil {
+		return err
+	}
+	if err := d.build(ctx, in); err != nil {
+		return err
 	}
 	if err := d.prepare(ctx, in.Bool("prune")); err != nil {
 		return err
@@ -87,21 +108,7 @@ func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
 		deployment: d, quiet: in.Bool("quiet"), detach: in.Bool("detach"),
 		timeout: flags.Get[time.Duration](in.Set, "timeout"),
 	}
-	return w.run(ctx)
-}
-
-// load reads the Compose files, and prints warnings about settings that are ignored.
-func load(ctx context.Context, cli *command.CLI, in command.Input, name string) (*compose.Stack, error) {
-	project, err := read(ctx, cli, in, name)
-	if err != nil {
-		return nil, err
-	}
-	stack, err := project.Stack(name)
-	cli.Warn(project.Warnings)
-	if err != nil {
-		return nil, err
-	}
-	return stack, stack.Refused()
+	return d.record(ctx, w.run(ctx))
 }
 
 // requireManager returns an error if this node is not a manager.

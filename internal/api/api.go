@@ -42,6 +42,11 @@ const (
 	KindAudit    Kind = "audit"
 	KindReceiver Kind = "receiver"
 
+	KindRelease      Kind = "release"
+	KindStackPreview Kind = "stack-preview"
+	KindGitStack     Kind = "git-stack"
+	KindHook         Kind = "hook"
+
 	KindAuditBlock    Kind = "audit-block"
 	KindAuditDelivery Kind = "audit-delivery"
 )

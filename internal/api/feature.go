@@ -11,12 +11,16 @@ const (
 	FeatureWake Feature = "wake"
 	// FeatureLabels: the daemon knows newLabels. Those of release 51ccca4 do not.
 	FeatureLabels Feature = "labels"
+	// FeatureStacks: the daemon knows releases, previews, git stacks and hooks. A manager without it cannot read them.
+	FeatureStacks Feature = "stacks"
+	// FeatureBuilds: the node builds images.
+	FeatureBuilds Feature = "builds"
 )
 
 // Features returns what this release can do on every node. Daemons of release 51ccca4 ask for those
 // before FeatureLabels.
 func Features() []Feature {
-	return []Feature{"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels, FeatureVolumes, FeatureAlerts}
+	return []Feature{"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels, FeatureVolumes, FeatureAlerts, FeatureStacks, FeatureBuilds}
 }
 
 // UnknownLabel returns a label of a service or the cluster that a node does not know, by its features; nil if it

@@ -236,6 +236,10 @@ func subjectOf(v *store.View, o api.Object) subject {
 		return subject{access.Networks, o.Spec.Name, o.Spec.Labels[api.StackLabel]}
 	case *api.Volume:
 		return subject{access.Services, "volume " + o.Name, o.Labels[api.StackLabel]}
+	case *api.Release:
+		return subject{access.Services, "release of " + o.Stack, o.Stack}
+	case *api.StackPreview:
+		return subject{access.Services, "preview " + o.Stack, o.Stack}
 	case *api.Quota:
 		return subject{access.Quotas, "", o.Stack}
 	case *api.Node:

@@ -25,6 +25,7 @@ import (
 	"shoal/network/plugin"
 	"shoal/service/admission"
 	"shoal/service/fileapi"
+	"shoal/service/releaseapi"
 	"shoal/service/serviceapi"
 	"shoal/task/images"
 	"shoal/task/volume"
@@ -49,7 +50,7 @@ func (m *manager) lead(ctx context.Context) error {
 		return func(ctx context.Context) error { return run(ctx, m.control) }
 	}
 	return m.Lead(ctx, m.sessions.Run, m.service.Run, m.scaler.Run, m.volumes.Run, m.nodes.FollowUsage, m.hosts.Run, m.certs.Run, m.control.RecordRefused, m.keeper.Run, m.sender.Run,
-		operation(clusterapi.RotateRoot), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6),
+		operation(clusterapi.RotateRoot), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6), operation(releaseapi.Run),
 		func(ctx context.Context) error { return gossip.RotateKeys(ctx, m.store) },
 		func(ctx context.Context) error { return serviceapi.FollowImages(ctx, m.control, facts.New()) },
 		alert.Watcher{Control: m.control, Disks: m.nodes.FileSystems}.Run, m.addresses)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -88,7 +89,7 @@ type request struct {
 // table returns all endpoints that shoal handles.
 func (s *server) table() routes.Table[who, where, handler] {
 	on := routes.On[who, where, handler]
-	return routes.Table[who, where, handler]{
+	return slices.Concat(s.buildRoutes(), s.runRoutes(), s.releaseRoutes(), routes.Table[who, where, handler]{
 		on("GET", "/_ping", anybody(), anyNode, s.ping),
 		on("HEAD", "/_ping", anybody(), anyNode, s.ping),
 		on("GET", "/version", may(access.Read, access.Cluster), anyNode, s.getVersion),
@@ -239,7 +240,7 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("GET", "/system/df", may(access.Read, access.Engine), anyNode, s.passWithNetworks),
 		on("POST", "/containers/create", may(access.Create, access.Engine), anyNode, s.containerCreate),
 		on("", "/{rest...}", asEngine(), anyNode, s.passToEngine),
-	}
+	})
 }
 
 // dispatch finds the endpoint and checks its access rule. Like the engine, it uses the

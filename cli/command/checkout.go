@@ -1,0 +1,10 @@
+package command
+
+// Checkout is the commit that a command deploys. Its process sees no other files than those of the commit and has no
+// variables, and the nodes have none of these files.
+type Checkout struct {
+	// Source names the repository and the commit.
+	Source string
+	// AgeKeys decrypt its files, in the format of age's key files.
+	AgeKeys string
+}
