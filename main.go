@@ -24,12 +24,14 @@ func main() {
 		Daemon: func(ctx context.Context, c cli.DaemonConfig) error {
 			return daemon.Run(ctx, daemon.Config(c))
 		},
-		WireGuard: daemon.ServeWireGuard,
-		Router:    daemon.ServeRouter,
-		Sockets:   daemon.HoldSockets,
-		Watchdog:  daemon.WatchLeases,
-		Examine:   daemon.Examine,
-		Checks:    swarmimport.Checks(daemon.Checks()),
+		WireGuard:   daemon.ServeWireGuard,
+		Router:      daemon.ServeRouter,
+		Sockets:     daemon.HoldSockets,
+		Watchdog:    daemon.WatchLeases,
+		FetchCommit: daemon.FetchCommit,
+		EnterCommit: daemon.EnterCommit,
+		Examine:     daemon.Examine,
+		Checks:      swarmimport.Checks(daemon.Checks()),
 	}
 	code := app.Run(ctx, os.Args, os.Stdin, os.Stdout, os.Stderr)
 	stop()

@@ -16,6 +16,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/swarmimport"
+	"shoal/internal/api"
 	"shoal/internal/build"
 	"shoal/internal/doctor"
 	"shoal/internal/visible"
@@ -34,6 +35,9 @@ type App struct {
 	Sockets func(ctx context.Context, dir string) error
 	// Watchdog ends exclusive tasks whose lease has run out, until there are no leases.
 	Watchdog func(dir string) error
+	// FetchCommit reads a repository. EnterCommit confines the process to a commit, and returns the API's address there.
+	FetchCommit func(ctx context.Context, f api.GitFetch) (api.GitCommit, error)
+	EnterCommit func(dir string) (host string, err error)
 	// Examine checks this host while its daemon does not run.
 	Examine func(ctx context.Context, dataDir, dockerHost string) ([]doctor.Finding, error)
 	// Checks say what a cluster would refuse. They are nil on systems where the daemon cannot run.
@@ -64,10 +68,18 @@ const exitUsage = 125
 func (a App) invoke(ctx context.Context, visitor http.RoundTripper, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	out, errs := visible.NewWriter(stdout), visible.NewWriter(stderr)
 	defer func() { _, _ = out.Flush(), errs.Flush() }() // what is left of a broken character
-	s := &invocation{CLI: command.New(ctx, a.Build, stdin, out, errs), app: a, leaves: map[*cli.Command]command.Spec{}}
+	s := a.newInvocation(ctx, stdin, out, errs)
 	s.CanRunDaemon, s.Visitor = a.Daemon != nil, visitor
 	defer s.Close()
-	return s.exit(s.run(ctx, args))
+	code, msg := s.ending(s.run(ctx, args))
+	if msg != "" {
+		fmt.Fprintln(s.Err, msg)
+	}
+	return code
+}
+
+func (a App) newInvocation(ctx context.Context, in io.Reader, out, errs io.Writer) *invocation {
+	return &invocation{CLI: command.New(ctx, a.Build, in, out, errs), app: a, leaves: map[*cli.Command]command.Spec{}}
 }
 
 // run finds the command, writes out its flags in full, and has urfave/cli parse the values and run it.
@@ -121,7 +133,7 @@ func (s *invocation) run(ctx context.Context, args []string) error {
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error {
 			return command.ExitError{Code: exitUsage, Msg: cmp.Or(s.Global.Err(), err).Error()}
 		},
-		// exit prints errors and picks the exit code: urfave/cli must not end the process.
+		// invoke prints errors and picks the exit code: urfave/cli must not end the process.
 		ExitErrHandler: func(*cli.Context, error) {},
 	}
 	return app.RunContext(ctx, argv)
@@ -151,19 +163,16 @@ func find(root *cli.Command, args []string) (*cli.Command, []string) {
 	return root, args
 }
 
-// exit prints an error in Docker's format and returns the exit code.
-func (s *invocation) exit(err error) int {
+// ending returns the exit code for an error, and its message in Docker's format.
+func (s *invocation) ending(err error) (code int, msg string) {
 	if err == nil {
-		return 0
+		return 0, ""
 	}
-	if msg := strings.TrimRight(s.Explain(err), "\n"); msg != "" {
-		fmt.Fprintln(s.Err, commandHints.Replace(msg))
+	msg = commandHints.Replace(strings.TrimRight(s.Explain(err), "\n"))
+	if exit, ok := errors.AsType[command.ExitError](err); ok {
+		return exit.Code, msg
 	}
-	var exit command.ExitError
-	if errors.As(err, &exit) {
-		return exit.Code
-	}
-	return 1
+	return 1, msg
 }
 
 // commandHints replaces the docker commands that API errors recommend with shoal's. The API keeps Docker's text because

@@ -13,6 +13,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/file"
 	"shoal/cli/flags"
+	"shoal/cli/hook"
 	"shoal/cli/network"
 	"shoal/cli/node"
 	"shoal/cli/registry"
@@ -47,6 +48,7 @@ func (s *invocation) commands() *cli.Command {
 			s.newCommand("shoal", access.AuditCommand()),
 			s.commandGroup("notify", "Manage who is told when something is wrong", alert.Commands()),
 			s.commandGroup("stack", "Manage Swarm stacks", stack.Commands()),
+			s.commandGroup("hook", "Manage addresses that update services and stacks", hook.Commands()),
 			s.commandGroup("quota", "Manage what stacks may use", stack.QuotaCommands()),
 			s.commandGroup("network", "Manage networks", network.Commands()),
 			s.commandGroup("volume", "Manage the data of services", volume.Commands()),

@@ -14,7 +14,7 @@ import (
 )
 
 func (s *invocation) systemCommands() []command.Spec {
-	return []command.Spec{{
+	return append([]command.Spec{{
 		Name: "dial-stdio", Usage: "Carry the API over standard input and output, for clients that come by ssh", Arity: command.None,
 		Flags: flags.Set{}, Run: dialStdio,
 	}, {
@@ -52,7 +52,7 @@ func (s *invocation) systemCommands() []command.Spec {
 			}
 			return s.app.Watchdog(in.Args[0])
 		},
-	}, dockerSocketCommand()}
+	}, dockerSocketCommand()}, s.commitCommands()...)
 }
 
 // dialStdio connects stdin and stdout to the daemon's socket. Each direction closes on its own.

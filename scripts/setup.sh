@@ -17,6 +17,7 @@ conntrack conntrack
 /usr/bin/busybox busybox-static
 ps procps
 curl curl
+git git
 cc tcc gcc
 /usr/lib/python3/dist-packages/docker/__init__.py python3-docker'
 

@@ -7,4 +7,6 @@ type Checkout struct {
 	Source string
 	// AgeKeys decrypt its files, in the format of age's key files.
 	AgeKeys string
+	// Began is set once the commit has passed all checks, and the command changes the cluster.
+	Began bool
 }

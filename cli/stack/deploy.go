@@ -21,7 +21,7 @@ import (
 )
 
 func deployFlags() flags.Set {
-	return slices.Concat(buildFlags(), previewFlags(), fileFlags(
+	return slices.Concat(gitFlags(), buildFlags(), previewFlags(), fileFlags(
 		flags.Bool("detach", "d", "Exit immediately instead of waiting for the stack services to converge"),
 		flags.Uint("if-index", "Deploy only if the cluster is as \"stack plan\" saw it: the index it printed"),
 		flags.Bool("prune", "", "Prune services that are no longer referenced"),
@@ -64,6 +64,12 @@ func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := validStacks(in.Args[:1]); err != nil {
 		return err
 	}
+	if err := checkGitFlags(in); err != nil {
+		return err
+	}
+	if in.Changed("git") {
+		return deployFromGit(ctx, cli, in)
+	}
 	p, err := previewOf(in, in.Args[0])
 	if err != nil {
 		return err
@@ -95,6 +101,7 @@ func (d *deployment) run(ctx context.Context, in command.Input) error {
 			return err
 		}
 	}
+	d.warnIfFollowed(ctx)
 	if err := d.beginPreview(ctx); err != nil {
 		return err
 	}
@@ -151,6 +158,9 @@ func (d *deployment) prepare(ctx context.Context, prune bool) error {
 		for _, t := range tasks {
 			d.failed[t.ID] = api.Terminal(t.Status.State)
 		}
+	}
+	if d.Checkout != nil {
+		d.Checkout.Began = true
 	}
 	if prune {
 		if err := d.prune(ctx); err != nil {

@@ -57,12 +57,18 @@ func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	var failed []error
 	for _, stack := range in.Args {
+		followed, err := unfollow(ctx, cli, stack) // first, or the next commit would bring it back
+		if err != nil {
+			return err
+		}
 		p, err := partsOf(ctx, cli, stack)
 		if err != nil {
 			return err
 		}
 		if len(p.services)+len(p.secrets)+len(p.configs)+len(p.networks) == 0 {
-			fmt.Fprintf(cli.Err, "Nothing found in stack: %s\n", stack)
+			if !followed {
+				fmt.Fprintf(cli.Err, "Nothing found in stack: %s\n", stack)
+			}
 			continue
 		}
 		if err := removeParts(ctx, cli, p); err != nil {

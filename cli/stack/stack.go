@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/filters"
@@ -20,7 +19,7 @@ import (
 
 // Commands are those of "shoal stack".
 func Commands() []command.Spec {
-	all := slices.Concat(fileCommands(), releaseCommands(), []command.Spec{
+	all := slices.Concat(fileCommands(), gitCommands(), releaseCommands(), []command.Spec{
 		{
 			Name: "deploy", Aliases: []string{"up"}, Args: "STACK", Usage: "Deploy a new stack or update an existing stack",
 			Flags: deployFlags(), Arity: command.One, Run: runDeploy,
@@ -53,31 +52,6 @@ func validStacks(names []string) error {
 		}
 	}
 	return nil
-}
-
-func runList(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
-	services, err := api.ServiceList(ctx, swarm.ServiceListOptions{Filters: filters.NewArgs(filters.Arg("label", compose.LabelNamespace))})
-	if err != nil {
-		return err
-	}
-	count := map[string]int{}
-	for _, service := range services {
-		count[service.Spec.Labels[compose.LabelNamespace]]++
-	}
-	return table(count).Write(cli.Out, in.Text("format"))
-}
-
-// table lists stacks with their number of services.
-func table(services map[string]int) format.Table {
-	t := format.Table{
-		Headers: map[string]string{"Name": "NAME", "Services": "SERVICES"},
-		Default: "{{.Name}}\t{{.Services}}",
-	}
-	for name, n := range services {
-		t.Rows = append(t.Rows, format.Row{"Name": name, "Services": strconv.Itoa(n)})
-	}
-	slices.SortFunc(t.Rows, func(a, b format.Row) int { return format.Naturally(a["Name"].(string), b["Name"].(string)) })
-	return t
 }
 
 func runServices(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {

@@ -13,6 +13,8 @@ func (v *View) Only(see func(api.Object) bool) *View {
 	out.Secrets = only(v.Secrets, see)
 	out.Configs = only(v.Configs, see)
 	out.Quotas = only(v.Quotas, see)
+	out.GitStacks = only(v.GitStacks, see)
+	out.Hooks = only(v.Hooks, see)
 	out.Volumes = only(v.Volumes, see)
 	return &out
 }

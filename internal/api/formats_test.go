@@ -25,7 +25,10 @@ func TestFormats(t *testing.T) {
 		},
 		"receiver":       new(Receiver),
 		"receiver-words": []ReceiverType{ReceiverType(KindReceiver), ReceiverSlack, ReceiverMatrix, ReceiverNtfy, ReceiverEmail, ReceiverWebhook},
+		"git-stack":      new(GitStack), "hook": new(Hook),
+		"git-words": []GitState{GitState(KindGitStack), GitState(KindHook), GitDeploying, GitDeployed, GitRefused, GitFailed},
 		// Exchanged with clients.
+		"git-status": new(GitStatus), "hook-summary": new(HookSummary), "hook-result": new(HookResult), "hook-words": []HookState{HookAccepted, HookSucceeded, HookFailed, HookTimedOut},
 		"receiver-request": new(ReceiverRequest), "receiver-summary": new(ReceiverSummary),
 		"volume-status": new(VolumeStatus), "volume-move": new(VolumeMove), "volume-change": new(VolumeChange), "backup-request": new(BackupRequest), "started": new(Started),
 		"client-cert-request": new(ClientCertRequest), "client-cert": new(ClientCert), "explanation": new(Explanation),

@@ -142,6 +142,15 @@ func describe(v *store.View, was, is api.Object) (d description, ok bool) {
 		d.Changes = append(d.Changes, diff(was, is, func(a, b *api.Volume) []string { return specs.NameChanges("label ", a.Labels, b.Labels) })...)
 	case *api.Receiver:
 		d.name = o.Name
+	case *api.GitStack:
+		d.name, d.stack = o.Stack, o.Stack
+		d.Changes = diff(was, is, func(a, b *api.GitStack) []string {
+			return append(plainChanges(a.GitSpec, b.GitSpec, "Stack", "Env"), specs.FieldChanges(struct{ Env []string }{a.Env}, struct{ Env []string }{b.Env})...)
+		})
+		return d, true // the same spec may come with other rights
+	case *api.Hook:
+		d.name, d.stack = o.Name, o.Stack
+		d.Changes = diff(was, is, func(a, b *api.Hook) []string { return plainChanges(a.HookSpec, b.HookSpec, "Name") })
 	case *api.Registry:
 		d.name = o.Host
 		d.Changes = diff(was, is, func(a, b *api.Registry) []string { return specs.FieldChanges(*a, *b, "Meta") })

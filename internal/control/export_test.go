@@ -2,7 +2,6 @@ package control
 
 import (
 	"shoal/cluster/store"
-	"shoal/internal/access"
 	"shoal/internal/api"
 )
 
@@ -12,9 +11,6 @@ var (
 	Describe        = describe
 	ServiceChanges  = serviceChanges
 )
-
-// Caller returns whom the Control works for.
-func (c *Control) Caller() access.Caller { return c.caller }
 
 // OnlyNewData is onlyNewData.
 func (c *Control) OnlyNewData(v *store.View, was, is api.Object) bool {

@@ -244,6 +244,10 @@ func subjectOf(v *store.View, o api.Object) subject {
 		return subject{access.Quotas, "", o.Stack}
 	case *api.Node:
 		return subject{access.Nodes, cmp.Or(o.Spec.Name, o.Description.Hostname), ""}
+	case *api.GitStack:
+		return subject{access.Services, "of a repository", o.Stack}
+	case *api.Hook:
+		return subject{access.Services, "hook " + o.Name, o.Stack}
 	case *api.Receiver:
 		return subject{access.Cluster, "receiver " + o.Name, ""}
 	case *api.Registry:

@@ -6,6 +6,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httputil"
+	"path"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -13,6 +14,7 @@ import (
 	"shoal/cli/console"
 	"shoal/cluster/rpc"
 	"shoal/internal/access"
+	"shoal/internal/api"
 	"shoal/internal/build"
 	"shoal/internal/httpapi"
 )
@@ -33,9 +35,9 @@ type browsers struct {
 }
 
 // serve has the node's own API answer while it is a manager.
-func (b *browsers) serve(api http.Handler, n *node, info build.Info, log *zap.Logger) (err error) {
+func (b *browsers) serve(api http.Handler, n *node, info build.Info, log *zap.Logger) error {
 	b.isManager = func() bool { return n.Replica() != nil }
-	b.own, err = console.NewSite(console.SiteConfig{
+	site, err := console.NewSite(console.SiteConfig{
 		API: httpapi.Visitors(api), Build: info, Log: log,
 		Host: func() string {
 			if c := n.Replica(); c != nil && c.View().Cluster() != nil {
@@ -50,7 +52,21 @@ func (b *browsers) serve(api http.Handler, n *node, info build.Info, log *zap.Lo
 			return nil
 		},
 	})
+	b.own = withHooks(site, httpapi.Visitors(api))
 	return err
+}
+
+// withHooks has the API answer the calls of hooks at the console's address.
+func withHooks(site, visitors http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if call, _ := path.Match(api.HookPath("*"), r.URL.Path); !call || r.Method != http.MethodPost {
+			site.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Security-Policy", "default-src 'none'")
+		r.RemoteAddr = r.Header.Get("X-Real-Ip")
+		visitors.ServeHTTP(w, r)
+	})
 }
 
 // ServeHTTP implements http.Handler.

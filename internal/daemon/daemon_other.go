@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 
+	"shoal/internal/api"
 	"shoal/internal/doctor"
 )
 
@@ -41,3 +42,11 @@ func Run(context.Context, Config) error {
 
 // Checks returns none: what they check is moved by nodes.
 func Checks() ObjectChecks { return ObjectChecks{} }
+
+// FetchCommit returns an error: managers do that.
+func FetchCommit(context.Context, api.GitFetch) (api.GitCommit, error) {
+	return api.GitCommit{}, errors.New("this is for Linux")
+}
+
+// EnterCommit returns an error, too.
+func EnterCommit(string) (string, error) { return "", errors.New("this is for Linux") }

@@ -25,6 +25,7 @@ import (
 	"shoal/network/plugin"
 	"shoal/service/admission"
 	"shoal/service/fileapi"
+	"shoal/service/hookapi"
 	"shoal/service/releaseapi"
 	"shoal/service/serviceapi"
 	"shoal/task/images"
@@ -53,6 +54,7 @@ func (m *manager) lead(ctx context.Context) error {
 		operation(clusterapi.RotateRoot), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6), operation(releaseapi.Run),
 		func(ctx context.Context) error { return gossip.RotateKeys(ctx, m.store) },
 		func(ctx context.Context) error { return serviceapi.FollowImages(ctx, m.control, facts.New()) },
+		m.commits.Run, hookapi.Leader{Control: m.control, Registries: facts.New(), Pause: hookapi.Pause}.Run,
 		alert.Watcher{Control: m.control, Disks: m.nodes.FileSystems}.Run, m.addresses)
 }
 

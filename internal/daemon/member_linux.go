@@ -37,6 +37,7 @@ import (
 	"shoal/network/plugin"
 	"shoal/network/wireguard"
 	"shoal/service"
+	"shoal/service/gitapi"
 	"shoal/service/volumes"
 	"shoal/task"
 	"shoal/task/docker"
@@ -93,6 +94,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	var m *manager // nil on a worker
 	if c.store != nil {
 		m = newManager(plan, c, rpc.Identify, h.events, h.metrics, log)
+		m.commits = h.newGitLeader(m)
 	}
 	renewer := ca.NewRenewer(ca.RenewerConfig{
 		Dir: cluster.TLSDir(h.cfg.DataDir), Credentials: plan.Credentials, Key: plan.KeyStore.DataKey(), Own: m.ownCluster(), Log: log,
@@ -203,6 +205,7 @@ type manager struct {
 	certs    *acme.Manager
 	keeper   *audit.Keeper // of the audit log, while leading
 	sender   *audit.Sender // sends it on, while leading
+	commits  gitapi.Leader
 	forward  *rpc.Forwarder
 	// addresses assigns the floating addresses while leading.
 	addresses func(context.Context) error
@@ -234,7 +237,7 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 	m.keeper, m.sender = audit.NewKeeper(p.store, log), audit.NewSender(p.store, log)
 	m.control = control.New(control.Config{
 		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries,
-		Volumes: m.nodes, Transferred: m.volumes.Progress, Log: log,
+		Volumes: m.nodes, Repositories: repositories{}, Transferred: m.volumes.Progress, Log: log,
 	})
 	m.Manager = membership.NewManager(membership.ManagerConfig{
 		Managers: members, Record: plan.Record, FollowedEpoch: followedEpoch, KeyStore: plan.KeyStore, Control: m.control, Client: p.client, Connected: m.sessions.Connected, Log: log,

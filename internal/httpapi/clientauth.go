@@ -52,7 +52,7 @@ func (g *clusterAuth) VerifyClient(chain []*x509.Certificate) (access.Caller, er
 // TakesTokens implements ClientAuth.
 func (g *clusterAuth) TakesTokens() bool {
 	c := g.node.Replica()
-	return c != nil && c.HasTokens()
+	return c != nil && (c.HasTokens() || c.View().Hooks.Len() > 0)
 }
 
 // APICertificate implements ClientAuth. It caches the certificate for each set of

@@ -73,7 +73,13 @@ func newWorld(t testing.TB) *world {
 			return &api.Volume{Meta: api.Meta{ID: stack}, Name: stack, Labels: map[string]string{api.StackLabel: stack}}
 		}
 		receiver := &api.Receiver{Meta: api.Meta{ID: "ops"}, ReceiverSpec: api.ReceiverSpec{Name: "ops", Type: api.ReceiverWebhook, URL: "http://127.0.0.1:9"}}
-		return errors.Join(tx.Put(volume("shop")), tx.Put(volume("blog")), tx.Put(receiver))
+		err := tx.Put(receiver)
+		for _, stack := range []string{"shop", "blog"} {
+			err = errors.Join(err, tx.Put(volume(stack)),
+				tx.Put(&api.GitStack{Meta: api.Meta{ID: stack}, GitSpec: api.GitSpec{Stack: stack}}),
+				tx.Put(&api.Hook{Meta: api.Meta{ID: stack}, HookSpec: api.HookSpec{Name: stack, Stack: stack}, Secret: "x"}))
+		}
+		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -114,6 +120,12 @@ func emptyEngine(t testing.TB) string {
 	}))
 	t.Cleanup(s.Close)
 	return "tcp://" + s.Listener.Addr().String()
+}
+
+type anyRepository struct{}
+
+func (anyRepository) Fetch(context.Context, api.GitFetch) (api.GitCommit, error) {
+	return api.GitCommit{}, nil
 }
 
 // object returns the request that creates an object of a stack.
@@ -192,6 +204,12 @@ func ask(w *world, r *route, stack string) (path, body string) {
 			}
 		}
 		path += fmt.Sprintf("?version=%d", version)
+	case r.Pattern == "/shoal/git-stacks":
+		body = fmt.Sprintf(`{"Stack":%q,"URL":"https://git.example.com/a"}`, stack)
+	case r.Pattern == "/shoal/hooks":
+		body = fmt.Sprintf(`{"Stack":%q,"Name":"new"}`, stack)
+	case r.Pattern == api.HookPath("{id}"):
+		path += "?token=x"
 	case r.Pattern == "/shoal/quotas":
 		body = fmt.Sprintf(`{"Stack":%q,"Tasks":200}`, stack)
 	case strings.HasSuffix(r.Pattern, "/replace"):
@@ -259,13 +277,16 @@ func TestRights(t *testing.T) {
 				if err := fresh.Restore(strings.NewReader(snapshot.String())); err != nil { // the last request may have changed it
 					t.Fatal(err)
 				}
-				w.node.set(NodeStatus{NodeID: "n", State: swarm.LocalNodeStateActive, ControlAvailable: true}, control.New(control.Config{Store: fresh, Log: zap.NewNop()}))
+				w.node.set(NodeStatus{NodeID: "n", State: swarm.LocalNodeStateActive, ControlAvailable: true}, control.New(control.Config{Store: fresh, Repositories: anyRepository{}, Log: zap.NewNop()}))
 				method := r.Method
 				if method == "" {
 					method = "POST"
 				}
 				path, body := ask(w, &r, stack)
 				status, answer := w.call(token, method, path, body)
+				if r.Pattern == api.HookPath("{id}") { // its secret counts, and no token
+					status, answer = w.call("", method, path, body)
+				}
 				switch {
 				case status == 401:
 					t.Fatalf("%s %s: %s", method, path, answer)

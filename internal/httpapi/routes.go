@@ -20,6 +20,8 @@ import (
 	"shoal/network/networkapi"
 	"shoal/service/admission"
 	"shoal/service/fileapi"
+	"shoal/service/gitapi"
+	"shoal/service/hookapi"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
@@ -185,6 +187,15 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("POST", "/shoal/receivers", mayEverything(), managers, submit(alert.Add)),
 		on("POST", "/shoal/receivers/{name}/test", mayEverything(), managers, act(alert.Test)),
 		on("DELETE", "/shoal/receivers/{name}", mayEverything(), managers, act(alert.Remove)),
+		on("GET", "/shoal/git-stacks", may(access.Read, access.Services), managers, show(gitapi.List)),
+		on("POST", "/shoal/git-stacks", may(access.Update, access.Services), managers, submit(gitapi.Follow)),
+		on("GET", "/shoal/git-stacks/{stack}", may(access.Read, access.Services), managers, find(gitapi.Inspect)),
+		on("DELETE", "/shoal/git-stacks/{stack}", may(access.Remove, access.Services), managers, act(gitapi.Unfollow)),
+		on("GET", "/shoal/hooks", may(access.Read, access.Services), managers, show(hookapi.List)),
+		on("POST", "/shoal/hooks", may(access.Update, access.Services), managers, submit(hookapi.Create)),
+		on("DELETE", "/shoal/hooks/{name}", may(access.Remove, access.Services), managers, act(hookapi.Remove)),
+		on("POST", api.HookPath("{id}"), public(), anyNode, s.hookCall),
+		on("POST", "/shoal/hooks/{id}/rounds", mayEverything(), managers, s.hookRound),
 		on("GET", "/shoal/addresses", may(access.Read, access.Nodes), managers, show(clusterapi.Addresses)),
 		on("GET", "/shoal/doctor", mayAll(access.Read, access.Nodes), anyNode, s.diagnose),
 		on("GET", "/shoal/explain/{ref}", may(access.Read, access.Services), managers, s.explain),

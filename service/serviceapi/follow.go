@@ -175,28 +175,37 @@ func givenUp(s *api.Service) bool {
 	return last != "" && !sameImage(last, image) && (rolledBack || !sameImage(name, image))
 }
 
+// skippedImages returns the images that a service has followed, and was rolled back from.
+func skippedImages(s *api.Service) []string {
+	was := cmp.Or(s.Followed, &api.Followed{})
+	if !givenUp(s) || slices.Contains(was.Skipped, was.Last) {
+		return was.Skipped
+	}
+	return append(slices.Clone(was.Skipped[max(0, len(was.Skipped)+1-maxSkipped):]), was.Last)
+}
+
 // follow gives a service the newest image that it has not been rolled back from, with the rights of who asked for that.
 func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) error {
-	was := cmp.Or(s.Followed, &api.Followed{})
-	skipped := was.Skipped
-	if givenUp(s) && !slices.Contains(skipped, was.Last) {
-		skipped = append(slices.Clone(skipped[max(0, len(skipped)+1-maxSkipped):]), was.Last)
-	}
+	skipped := skippedImages(s)
 	next, err := f.newest(ctx, s, skipped, fresh)
 	if err != nil || next == "" {
 		return err
 	}
 	by, err := f.c.AsRequester(s)
 	if err == nil {
-		spec := specs.Copy(s.Spec)
-		spec.TaskTemplate.ContainerSpec.Image = next
-		err = changeService(ctx, by, &change{ref: s.ID, UpdateRequest: UpdateRequest{Version: s.Version, Spec: spec}, followed: &api.Followed{Last: next, Skipped: skipped}})
+		err = updateImage(ctx, by, s, next, skipped)
 	}
 	if err != nil {
 		return fmt.Errorf("update to %s: %w", next, err)
 	}
 	f.c.Log.Info("a service follows its image", zap.String("service", s.Spec.Name), zap.String("image", next))
 	return nil
+}
+
+func updateImage(ctx context.Context, by *control.Control, s *api.Service, image string, skipped []string) error {
+	spec := specs.Copy(s.Spec)
+	spec.TaskTemplate.ContainerSpec.Image = image
+	return changeService(ctx, by, &change{ref: s.ID, UpdateRequest: UpdateRequest{Version: s.Version, Spec: spec}, followed: &api.Followed{Last: image, Skipped: skipped}})
 }
 
 // newest returns the image that a service should have, with its digest; "" if that is the present one.

@@ -1,0 +1,68 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/store"
+	"shoal/internal/access"
+	"shoal/internal/api"
+)
+
+// Hooks and stacks that follow a repository are standing orders: the cluster carries them out again and again, each
+// time with the rights that their requester has then. They end with the requester's token.
+
+// Repositories reads git repositories.
+type Repositories interface {
+	Fetch(ctx context.Context, f api.GitFetch) (api.GitCommit, error)
+}
+
+// Requester returns the caller as a standing order stores them.
+func (c *Control) Requester() *api.Requester { return c.caller.Requester() }
+
+// Caller returns whom the Control works for.
+func (c *Control) Caller() access.Caller { return c.caller }
+
+// standingLogin is how long the login of a person counts for one run of their standing order: longer than any takes.
+const standingLogin = 48 * time.Hour
+
+// For returns the Control of a standing order's requester.
+func (c *Control) For(r *api.Requester) (*Control, error) {
+	if r == nil {
+		return c.As(access.Caller{})
+	}
+	caller := access.OnBehalfOf(r)
+	caller.Expires = c.Now().Add(standingLogin)
+	return c.As(caller)
+}
+
+// SecretData returns the data of a secret, if the caller could give it to a service of a stack.
+func (c *Control) SecretData(name, stack string) ([]byte, error) {
+	v := c.Visible()
+	f, ok := v.Secrets.One(store.ByName, name)
+	if !ok {
+		return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("secret %s not found: make it with \"shoal secret create %[1]s FILE\"", name))
+	}
+	if use := access.UseSecret(name); !c.rights.May(access.Update, access.Secrets, f.Spec.Labels[api.StackLabel]) && !c.rights.For(access.Services, stack).Allows(use) {
+		if err := c.MayNot("use secret %s: an administrator can allow it with --allow %s", name, use); err != nil {
+			return nil, err
+		}
+	}
+	data, ok := f.Join(c.View().Chunks.Get)
+	if !ok {
+		return nil, NotFound(api.KindSecret, name)
+	}
+	return data, nil
+}
+
+// StacksKnown returns an error unless all nodes can read what a request would store.
+func StacksKnown(v *store.View, what string) error {
+	if n := Without(v, api.FeatureStacks); n != nil {
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+			"node %s runs an older version of shoal, which knows no %s: upgrade it first, or remove it if it is gone: shoal node rm %[1]s", NodeName(v, n.ID), what))
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/internal/api"
+	"shoal/service/hookapi"
+)
+
+const (
+	// maxCall is what GitHub sends at most, and callTime how long a sender may take for it.
+	maxCall  = 25 << 20
+	callTime = 30 * time.Second
+	// defaultWait and maxWait bound how long a caller waits for the result.
+	defaultWait, maxWait = 30 * time.Minute, 24 * time.Hour
+)
+
+// hookCall answers everybody who knows a hook's secret. The manager that was asked checks that with its own copy of
+// the state, so the leader never hears of others.
+func (s *server) hookCall(w http.ResponseWriter, r *request) error {
+	state, id := s.node.Replica(), r.named()
+	if state == nil {
+		return errNoGuard
+	}
+	h, ok := state.View().Hooks.Get(id)
+	if !ok {
+		return errdefs.ErrNotFound.WithMessage(`there is no such hook: "shoal hook ls" shows their addresses`)
+	}
+	if err := verifyCall(w, r, h); err != nil {
+		return err
+	}
+	wait, err := waitOf(r)
+	if err != nil {
+		return err
+	}
+	asCluster := &request{Request: r.WithContext(withCaller(r.Context(), caller{way: onSocket}))}
+	asCluster.Header = nil
+	var round uint64
+	answer, err := s.ask(asCluster, http.MethodPost, "/shoal/hooks/"+id+"/rounds", nil, nil)
+	if err == nil {
+		err = answer.read(&round)
+	}
+	switch {
+	case err != nil:
+		return err
+	case wait == 0:
+		return writeJSON(w, http.StatusAccepted, api.HookResult{State: api.HookAccepted})
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), wait)
+	defer cancel()
+	result := hookapi.Wait(ctx, state, id, round)
+	status := map[api.HookState]int{api.HookSucceeded: http.StatusOK, api.HookFailed: http.StatusConflict, api.HookTimedOut: http.StatusGatewayTimeout}
+	return writeJSON(w, status[result.State], result)
+}
+
+func verifyCall(w http.ResponseWriter, r *request, h *api.Hook) error {
+	connection := http.NewResponseController(streaming(w))
+	_ = connection.SetReadDeadline(time.Now().Add(callTime)) // not all connections have one
+	r.Body = http.MaxBytesReader(w, r.Body, maxCall)
+	if err := hookapi.Verify(r.Request, h.Secret, time.Now()); err != nil {
+		return errdefs.ErrUnauthenticated.WithMessage(err.Error())
+	}
+	_ = connection.SetReadDeadline(time.Time{})
+	if welcome := callerOf(r.Context()).welcome; welcome != nil {
+		welcome()
+	}
+	return nil
+}
+
+// waitOf reads ?wait and ?wait=DURATION; 0 for neither.
+func waitOf(r *request) (time.Duration, error) {
+	query := r.URL.Query()
+	switch text := query.Get("wait"); {
+	case !query.Has("wait") || text == "0" || text == "false":
+		return 0, nil
+	case text == "" || text == "1" || text == "true":
+		return defaultWait, nil
+	default:
+		wait, err := time.ParseDuration(text)
+		if err != nil || wait <= 0 || wait > maxWait {
+			return 0, invalid("invalid wait=%s: must be a duration such as 90s or 10m, at most %.0fh", text, maxWait.Hours())
+		}
+		return wait, nil
+	}
+}
+
+// hookRound stores a call that a manager has checked.
+func (s *server) hookRound(w http.ResponseWriter, r *request) error {
+	round, err := hookapi.Call(r.Context(), r.control, r.named())
+	return respond(w, round, err)
+}

@@ -1,0 +1,174 @@
+// Package gitserver serves a repository with the real git, over HTTP and SSH, for tests.
+package gitserver
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rand"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/cgi"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+)
+
+// Token is the only one that the HTTP server accepts.
+const Token = "t0ken"
+
+// Repository has a branch main, without a commit at first.
+type Repository struct {
+	t   testing.TB
+	Dir string
+	// Away has the HTTP server answer 503.
+	Away atomic.Bool
+
+	mu       sync.Mutex
+	statuses []string
+}
+
+// New returns an empty repository.
+func New(t testing.TB) *Repository {
+	r := &Repository{t: t, Dir: filepath.Join(t.TempDir(), "team", "shop.git")}
+	r.check(os.MkdirAll(r.Dir, 0o755))
+	r.Git("init", "--initial-branch=main")
+	return r
+}
+
+func (r *Repository) check(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// Git runs a command in the repository, and returns its output.
+func (r *Repository) Git(args ...string) string {
+	r.t.Helper()
+	return r.GitWith("", args...)
+}
+
+// GitWith is like Git, with an input.
+func (r *Repository) GitWith(input string, args ...string) string {
+	r.t.Helper()
+	cmd := exec.Command("git", append([]string{"-C", r.Dir, "-c", "user.name=Ada", "-c", "user.email=ada@example.com"}, args...)...)
+	cmd.Stdin, cmd.Env = strings.NewReader(input), append(os.Environ(), "GIT_CONFIG_GLOBAL=/dev/null")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		r.t.Fatalf("git %s: %v: %s", strings.Join(args, " "), err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// Commit writes files, given as names and contents in turn, commits all there are, and returns the hash.
+func (r *Repository) Commit(message string, files ...string) string {
+	r.t.Helper()
+	for file := range slices.Chunk(files, 2) {
+		name := filepath.Join(r.Dir, file[0])
+		r.check(errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(file[1]), 0o644)))
+	}
+	r.Git("add", "--all")
+	r.Git("commit", "--allow-empty", "--message", message)
+	return r.Git("rev-parse", "HEAD")
+}
+
+// ServeHTTP serves the repository until the test ends, and returns its path. It takes statuses as Gitea does.
+func (r *Repository) ServeHTTP(l net.Listener) string {
+	git, err := exec.LookPath("git")
+	r.check(err)
+	backend := &cgi.Handler{Path: git, Args: []string{"http-backend"}, Stderr: io.Discard, Env: []string{"GIT_PROJECT_ROOT=" + filepath.Dir(filepath.Dir(r.Dir)), "GIT_HTTP_EXPORT_ALL=1"}}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		var s struct{ State, Context, Description string }
+		switch _, password, _ := q.BasicAuth(); {
+		case r.Away.Load():
+			http.Error(w, "<h1>maintenance</h1>", http.StatusServiceUnavailable)
+		case password != Token && q.Header.Get("Authorization") != "Bearer "+Token:
+			w.WriteHeader(http.StatusUnauthorized)
+		case path.Dir(q.URL.Path) == "/api/v1/repos/team/shop/statuses" && json.NewDecoder(q.Body).Decode(&s) == nil:
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.statuses = append(r.statuses, strings.Join([]string{path.Base(q.URL.Path), s.Context, s.State, s.Description}, " "))
+			w.WriteHeader(http.StatusCreated)
+		default:
+			backend.ServeHTTP(w, q)
+		}
+	})}
+	go func() { _ = server.Serve(l) }()
+	r.t.Cleanup(func() { _ = server.Close() })
+	return "/team/shop.git"
+}
+
+// Statuses returns a line for each status that was set: commit, context, state and description.
+func (r *Repository) Statuses() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return strings.Join(r.statuses, "\n")
+}
+
+// ServeSSH serves the repository at any path until the test ends. It returns the only private key that is accepted,
+// and the fingerprints of the server's Ed25519 and ECDSA keys.
+func (r *Repository) ServeSSH(l net.Listener) (key []byte, hostKeys []string) {
+	public, private, _ := ed25519.GenerateKey(nil)
+	block, err := ssh.MarshalPrivateKey(private, "")
+	r.check(err)
+	config := &ssh.ServerConfig{PublicKeyCallback: func(_ ssh.ConnMetadata, shown ssh.PublicKey) (*ssh.Permissions, error) {
+		if !bytes.HasSuffix(shown.Marshal(), public) {
+			return nil, errors.New("unknown key")
+		}
+		return nil, nil
+	}}
+	_, first, _ := ed25519.GenerateKey(nil)
+	second, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	r.check(err)
+	for _, k := range []any{first, second} {
+		signer, err := ssh.NewSignerFromKey(k)
+		r.check(err)
+		config.AddHostKey(signer)
+		hostKeys = append(hostKeys, ssh.FingerprintSHA256(signer.PublicKey()))
+	}
+	r.t.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go r.uploadPack(conn, config)
+		}
+	}()
+	return pem.EncodeToMemory(block), hostKeys
+}
+
+// uploadPack answers the first command of a connection.
+func (r *Repository) uploadPack(conn net.Conn, config *ssh.ServerConfig) {
+	defer conn.Close()
+	server, channels, others, err := ssh.NewServerConn(conn, config)
+	if err != nil {
+		return
+	}
+	go ssh.DiscardRequests(others)
+	asked, ok := <-channels
+	if !ok {
+		return
+	}
+	channel, requests, err := asked.Accept()
+	if err != nil {
+		return
+	}
+	if command := <-requests; command != nil && command.Reply(true, nil) == nil {
+		cmd := exec.Command("git", "upload-pack", r.Dir)
+		cmd.Stdin, cmd.Stdout = channel, channel
+		_ = cmd.Run() // the client notices
+	}
+	_, _ = channel.Close(), server.Wait()
+}

@@ -1,0 +1,273 @@
+package gitapi_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/clusterapi"
+	"shoal/cluster/store"
+	"shoal/internal/access"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/internal/control/controltest"
+	"shoal/internal/git"
+	"shoal/internal/notify"
+	"shoal/service/fileapi"
+	"shoal/service/gitapi"
+)
+
+// world has a repository. A commit takes ten seconds to deploy; one that begins with "bad" is refused.
+type world struct {
+	*controltest.World
+	depose func()
+
+	mu       sync.Mutex
+	head     string
+	err      error
+	fetches  int
+	events   []string
+	statuses []string
+}
+
+var shop = api.GitSpec{Stack: "shop", URL: "https://git.example.com/shop", Credentials: "shop_git"}
+
+func inWorld(t *testing.T, test func(*testing.T, *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{World: controltest.New(t), head: "a"}
+		w.Upgraded("node1", true)
+		w.Repositories = w
+		for name, stack := range map[string]string{"shop_git": "shop", "blog_git": "blog"} {
+			spec := swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: map[string]string{api.StackLabel: stack}}, Data: []byte("t0ken\n")}
+			if _, err := fileapi.CreateSecret(t.Context(), w.Control, spec); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.lead()
+		defer func() { w.depose() }()
+		test(t, w)
+	})
+}
+
+func (w *world) lead() {
+	ctx, cancel := context.WithCancel(w.T.Context())
+	var done sync.WaitGroup
+	l := gitapi.Leader{Control: w.Control, Dir: w.T.TempDir(), Every: gitapi.Every, Deploy: w.deploy}
+	l.SetStatus = func(_ context.Context, _, token string, s git.Status) error {
+		w.set(func() {
+			w.statuses = append(w.statuses, fmt.Sprint(token, " ", s.Commit, " ", s.State, " ", s.Description))
+		})
+		return nil
+	}
+	done.Go(func() { _ = l.Run(ctx) })
+	w.depose = func() { cancel(); done.Wait() }
+}
+
+func (w *world) set(change func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change()
+}
+
+func (w *world) Fetch(context.Context, api.GitFetch) (found api.GitCommit, err error) {
+	w.set(func() { w.fetches, found.Hash, err = w.fetches+1, w.head, w.err })
+	return found, err
+}
+
+func (w *world) deploy(ctx context.Context, _ string, job api.GitJob, as access.Caller, out io.Writer) api.GitResult {
+	if strings.HasPrefix(job.Commit, "bad") {
+		w.set(func() { w.events = append(w.events, job.Commit) })
+		return api.GitResult{ExitCode: 1, Error: "compose.yml:3: wrong\nthe log of a task"}
+	}
+	fmt.Fprint(out, strings.Repeat("a line of output \xff\n", 2000), "as ", as.Name, "\n")
+	event := job.Commit
+	if !notify.Sleep(ctx, 10*time.Second) {
+		event += " interrupted"
+	}
+	w.set(func() { w.events = append(w.events, event) })
+	return api.GitResult{Began: true}
+}
+
+func (w *world) follow(c *control.Control) {
+	w.T.Helper()
+	if _, err := gitapi.Follow(w.T.Context(), c, shop); err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+func (w *world) status() api.GitStatus {
+	w.T.Helper()
+	s, err := gitapi.Inspect(w.Control, "shop")
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	return s
+}
+
+// push also does what a hook does.
+func (w *world) push(commit string) {
+	w.set(func() { w.head = commit })
+	if err := w.Store.Update(w.T.Context(), func(tx *store.Tx) error {
+		g, _ := tx.GitStacks.One(store.ByName, "shop")
+		return gitapi.Ask(tx, g)
+	}); err != nil {
+		w.T.Fatal(err)
+	}
+	synctest.Wait()
+}
+
+// after lets time pass, and checks the deployments that have ended meanwhile.
+func (w *world) after(d time.Duration, want ...string) {
+	w.T.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	var got []string
+	w.set(func() { got, w.events = w.events, nil })
+	if !slices.Equal(got, want) {
+		w.T.Fatalf("deployed %q, want %q", got, want)
+	}
+}
+
+func TestEachCommitIsDeployedOnce(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.follow(w.LimitedTo("shop"))
+		w.after(2 * time.Second)
+		if d := w.status().Last; d.State != api.GitDeploying || d.Skipped == 0 || len(d.Output) > 16<<10 || !strings.HasPrefix(d.Output, "a line of output ?\n") {
+			t.Errorf("meanwhile: %s, after %d bytes: %.40q", d.State, d.Skipped, d.Output)
+		}
+		w.after(time.Minute, "a")
+		version := w.status().Version
+		w.after(time.Hour)
+		if w.set(func() { w.head = "b" }); w.fetches > 65 || w.status().Version != version {
+			t.Errorf("%d fetches in an hour, and version %d after %d", w.fetches, w.status().Version, version)
+		}
+		w.after(71*time.Second, "b")
+
+		w.push("bad")
+		w.after(time.Hour, "bad")
+		if s := w.status(); s.Last.State != api.GitRefused || s.Live.Commit != "b" || !strings.Contains(s.Last.Output, "the log of a task") {
+			t.Errorf("got %+v, live %+v", s.Last, s.Live)
+		}
+		if last := w.statuses[len(w.statuses)-1]; last != "t0ken bad failure refused: compose.yml:3: wrong" {
+			t.Errorf("status: %s", last)
+		}
+		w.follow(w.Control) // asks for it again
+		w.after(time.Second, "bad")
+		w.push("a") // the branch moves back
+		w.after(11*time.Second, "a")
+	})
+}
+
+func TestTheLastPushWins(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.follow(w.Control)
+		w.after(time.Second)
+		w.push("a")
+		w.push("b")
+		w.push("c")
+		w.after(time.Hour, "a interrupted", "b interrupted", "c")
+		if s := w.status(); s.Live.Commit != "c" || !s.Settled(s.Asked) || !slices.Contains(w.statuses, "t0ken b error a later deployment has taken its place") {
+			t.Errorf("got %+v, with statuses %q", s, w.statuses)
+		}
+	})
+}
+
+func TestNextLeaderFinishes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.follow(w.Control)
+		w.after(time.Second)
+		w.depose()
+		w.lead()
+		w.after(11*time.Second, "a interrupted", "a")
+		w.depose()
+		w.lead()
+		w.after(time.Hour)
+	})
+}
+
+func TestRepositoryAwayForADay(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.follow(w.Control)
+		w.after(time.Minute, "a")
+		w.set(func() { w.head, w.err = "b", errors.New("connection refused") })
+		version := w.status().Version
+		w.after(24 * time.Hour)
+		if s := w.status(); s.Problem != "connection refused" || s.Live.Commit != "a" || s.Version > version+1 {
+			t.Errorf("got %+v after version %d", s, version)
+		}
+		other := shop
+		other.URL += "2"
+		if _, err := gitapi.Follow(t.Context(), w.Control, other); err == nil || w.status().URL != shop.URL {
+			t.Errorf("a repository that cannot be read has replaced the first: %v", err)
+		}
+		w.set(func() { w.err = nil })
+		w.after(71*time.Second, "b")
+		if s := w.status(); s.Problem != "" {
+			t.Error(s.Problem)
+		}
+	})
+}
+
+func TestUnfollow(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.follow(w.Control)
+		w.after(time.Second)
+		controltest.WantError(t, gitapi.Unfollow(t.Context(), w.LimitedTo("blog"), "shop"), errdefs.IsNotFound, "follows no repository")
+		if err := gitapi.Unfollow(t.Context(), w.Control, "shop"); err != nil {
+			t.Fatal(err)
+		}
+		w.set(func() { w.head = "b" })
+		w.after(time.Hour, "a interrupted")
+	})
+}
+
+func TestRights(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ci := w.LimitedTo("shop")
+		for want, change := range map[string]func(*api.GitSpec){
+			"secret blog_git not found": func(s *api.GitSpec) { s.Credentials = "blog_git" },
+			"--age-secret: secret":      func(s *api.GitSpec) { s.AgeKeys = "blog_git" },
+			"may not update":            func(s *api.GitSpec) { s.Stack = "blog" },
+			"--path a/../..":            func(s *api.GitSpec) { s.Path = "a/../.." },
+			"--git: the address must":   func(s *api.GitSpec) { s.URL = "/var/lib/shoal" },
+			"--git-host-key abc":        func(s *api.GitSpec) { s.HostKey = "abc" },
+		} {
+			spec := shop
+			change(&spec)
+			if _, err := gitapi.Follow(t.Context(), ci, spec); err == nil || !strings.Contains(err.Error(), want) || w.fetches > 0 {
+				t.Errorf("got %v after %d fetches, want %q", err, w.fetches, want)
+			}
+		}
+		w.follow(ci)
+		w.after(time.Minute, "a")
+		if s := w.status(); !strings.HasSuffix(s.Last.Output, "as "+ci.Caller().Name+"\n") || len(gitapi.List(w.LimitedTo("blog"))) > 0 {
+			t.Errorf("deployed for another, or shown to another: %+v", s.Requester)
+		}
+		if err := clusterapi.RemoveToken(t.Context(), w.Control, ci.Caller().Name); err != nil {
+			t.Fatal(err)
+		}
+		w.push("b")
+		w.after(time.Hour)
+		if s := w.status(); !strings.Contains(s.Problem, "was removed") {
+			t.Errorf("without its token: %q", s.Problem)
+		}
+	})
+}
+
+func TestOlderManager(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.Put(&api.Node{Meta: api.Meta{ID: "old"}, Features: []api.Feature{"packs"}})
+		_, err := gitapi.Follow(t.Context(), w.Control, shop)
+		controltest.WantError(t, err, errdefs.IsFailedPrecondition, "older version")
+	})
+}

@@ -1,0 +1,195 @@
+// Package gitapi has the stacks that follow a repository: the operations of the API on them, and the leader's work.
+package gitapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/store"
+	"shoal/internal/access"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/internal/git"
+	"shoal/service/releaseapi"
+)
+
+const (
+	maxStacks  = 500
+	maxSpec    = 64 << 10
+	maxTimeout = 24 * time.Hour
+	// resolveTimeout bounds the question which commit a ref is at.
+	resolveTimeout = 30 * time.Second
+)
+
+// Follow has a stack follow a repository, and deploys its present commit. If the repository cannot be read, nothing
+// changes.
+func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitStatus, error) {
+	if err := cmp.Or(validate(&spec), c.May(access.Update, access.Services, "", spec.Stack), mayFollow(c.View(), spec.Stack)); err != nil {
+		return api.GitStatus{}, err
+	}
+	if old, ok := c.View().GitStacks.One(store.ByName, spec.Stack); ok && old.URL == spec.URL {
+		spec.HostKey = cmp.Or(spec.HostKey, old.HostKey)
+	}
+	given, err := secretsOf(c, &spec)
+	if err != nil {
+		return api.GitStatus{}, err
+	}
+	asking, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	found, err := c.Repositories.Fetch(asking, api.GitFetch{URL: spec.URL, Ref: spec.Ref, HostKey: spec.HostKey, Credentials: given.credentials})
+	if err != nil {
+		return api.GitStatus{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("repository %s: %v", spec.URL, err))
+	}
+	spec.HostKey = found.HostKey
+	var stored api.GitStack
+	err = c.Update(ctx, func(tx *store.Tx) error {
+		g := &api.GitStack{Meta: api.Meta{ID: api.NewID()}}
+		if old, ok := tx.GitStacks.One(store.ByName, spec.Stack); ok {
+			g = api.Clone(old)
+		}
+		g.GitSpec, g.Requester, g.Problem = spec, c.Requester(), ""
+		g.Given++
+		g.Asked++
+		stored = *g
+		return cmp.Or(mayFollow(&tx.View, spec.Stack), tx.Put(g))
+	})
+	return status(c.View(), &stored), err
+}
+
+func mayFollow(v *store.View, stack string) error {
+	if _, follows := v.GitStacks.One(store.ByName, stack); !follows && v.GitStacks.Len() >= maxStacks {
+		return control.Invalid("%d stacks can follow a repository: end that for one with \"shoal stack unfollow\"", maxStacks)
+	}
+	return control.StacksKnown(v, "stacks that follow a repository")
+}
+
+// validate checks a spec, and cleans its path.
+func validate(s *api.GitSpec) error {
+	if err := git.CheckURL(s.URL); err != nil {
+		return control.Invalid("--git: the address %v", err)
+	}
+	given := s.Path
+	s.Path = path.Clean(strings.TrimLeft(strings.ReplaceAll(s.Path, `\`, "/"), "/"))
+	text, _ := json.Marshal(s)
+	switch {
+	case len(s.Stack) > control.MaxNameLen:
+		return control.LongName(s.Stack)
+	case !control.ServiceName.MatchString(s.Stack):
+		return control.BadName(s.Stack)
+	case len(text) > maxSpec:
+		return control.Invalid("the flags have more than %d KiB: put variables into a file of the repository, and name it with --env-file", maxSpec>>10)
+	case !fs.ValidPath(s.Path):
+		return control.Invalid("--path %s: must be a folder within the repository", given)
+	case slices.Contains(s.Files, "-"):
+		return control.Invalid("--compose-file -: with --git, it must name a file of the repository")
+	case s.HostKey != "" && (!strings.HasPrefix(s.HostKey, "SHA256:") || len(s.HostKey) != len("SHA256:")+43):
+		return control.Invalid("--git-host-key %s: must be a fingerprint as \"ssh-keygen -l\" prints it: SHA256: and 43 characters", s.HostKey)
+	case s.Timeout < 0 || s.Timeout > maxTimeout:
+		return control.Invalid("--timeout %s: with --git, it can be %s at most", s.Timeout, maxTimeout)
+	}
+	return nil
+}
+
+// secrets are the data of those that a spec names.
+type secrets struct {
+	credentials, ageKeys []byte
+	statusToken          string // "" if there is none
+}
+
+// secretsOf reads the secrets of a spec, if the caller may use them.
+func secretsOf(c *control.Control, s *api.GitSpec) (out secrets, err error) {
+	read := func(flag, name string) (data []byte) {
+		if name != "" && err == nil {
+			if data, err = c.SecretData(name, s.Stack); err != nil {
+				err = fmt.Errorf("--%s: %w", flag, err)
+			}
+		}
+		return data
+	}
+	out.credentials, out.ageKeys = read("git-secret", s.Credentials), read("age-secret", s.AgeKeys)
+	status := read("git-status-secret", s.StatusToken)
+	switch {
+	case err != nil:
+	case status != nil:
+		if _, out.statusToken, err = git.Token(status); err != nil {
+			err = control.Invalid("--git-status-secret %s: %v", s.StatusToken, err)
+		}
+	default:
+		_, out.statusToken, _ = git.Token(out.credentials) // an SSH key is none
+	}
+	return out, err
+}
+
+func find(v *store.View, stack string) (*api.GitStack, error) {
+	if g, ok := v.GitStacks.One(store.ByName, stack); ok {
+		return g, nil
+	}
+	return nil, errdefs.ErrNotFound.WithMessage("stack " + stack + " follows no repository")
+}
+
+// Unfollow ends the following, and a deployment that is under way. The stack stays as it is.
+func Unfollow(ctx context.Context, c *control.Control, stack string) error {
+	return c.Update(ctx, func(tx *store.Tx) error {
+		g, err := find(c.Sees(&tx.View), stack)
+		if err != nil {
+			return err
+		}
+		return tx.Delete(api.KindGitStack, g.ID)
+	})
+}
+
+// Inspect returns how a stack follows its repository.
+func Inspect(c *control.Control, stack string) (api.GitStatus, error) {
+	g, err := find(c.Visible(), stack)
+	if err != nil {
+		return api.GitStatus{}, err
+	}
+	return status(c.View(), g), nil
+}
+
+// List returns the stacks that follow a repository, without the output of their deployments.
+func List(c *control.Control) []api.GitStatus {
+	all := []api.GitStatus{}
+	for g := range c.Visible().GitStacks.All() {
+		s := status(c.View(), g)
+		s.Last = withoutOutput(s.Last)
+		all = append(all, s)
+	}
+	return all
+}
+
+func status(v *store.View, g *api.GitStack) api.GitStatus {
+	s := api.GitStatus{GitStack: *g}
+	if r := g.Requester; r != nil {
+		s.Requester = &api.Requester{Means: r.Means, Name: r.Name}
+	}
+	if g.Last != nil && g.Last.State != api.GitDeploying {
+		s.Drift = releaseapi.Drift(v, g.Stack)
+	}
+	return s
+}
+
+func withoutOutput(d *api.GitDeployment) *api.GitDeployment {
+	if d == nil {
+		return nil
+	}
+	d = api.Clone(d)
+	d.Output, d.Skipped = "", 0
+	return d
+}
+
+// Ask has the leader look at a stack's repository at once.
+func Ask(tx *store.Tx, g *api.GitStack) error {
+	g = api.Clone(g)
+	g.Asked++
+	return tx.Put(g)
+}

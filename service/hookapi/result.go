@@ -1,0 +1,108 @@
+package hookapi
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/internal/notify"
+)
+
+const resultEvery = 100 * time.Millisecond
+
+// Wait returns what a round has led to, once that has ended. Any manager's copy of the state will do, so it outlasts
+// a change of leaders.
+func Wait(ctx context.Context, c *control.Control, id string, round uint64) api.HookResult {
+	w := waiter{id: id, round: round}
+	for range notify.NowAndEvery(ctx, resultEvery) {
+		if result, ended := w.result(c.View()); ended {
+			return result
+		}
+	}
+	return api.HookResult{State: api.HookTimedOut, Error: "the update has not ended yet, and goes on"}
+}
+
+type waiter struct {
+	id    string
+	round uint64
+	// hook is the first that the waiter has seen after its round, and asked the request to the repository then. Later
+	// rounds do not make it wait longer.
+	hook  *api.Hook
+	asked uint64
+}
+
+func (w *waiter) result(v *store.View) (result api.HookResult, ended bool) {
+	h, ok := v.Hooks.Get(w.id)
+	switch {
+	case !ok:
+		return ending(result, "the hook was removed")
+	case h.Done < w.round:
+		return result, false
+	}
+	g := repositoryOf(v, h)
+	if w.hook == nil {
+		if w.hook = h; g != nil {
+			w.asked = g.Asked
+		}
+	}
+	switch {
+	case g == nil:
+		return ofServices(v, h, w.hook.CalledAt, w.hook.Problem)
+	case w.hook.Problem != "":
+		return ending(result, w.hook.Problem)
+	case !g.Settled(w.asked):
+		return result, false
+	case g.Problem != "" || g.Last == nil:
+		return ending(result, fmt.Sprintf("repository %s: %s", g.URL, g.Problem))
+	}
+	if result.Commit = g.Last.Commit; g.Last.State != api.GitDeployed {
+		return ending(result, g.Last.String())
+	}
+	return ending(result)
+}
+
+// ofServices returns how the updates that a hook has begun have ended. One that was rolled back before the call does
+// not count.
+func ofServices(v *store.View, h *api.Hook, called time.Time, problem string) (result api.HookResult, ended bool) {
+	result.Images = map[string]string{}
+	var problems []string
+	if problem != "" {
+		problems = append(problems, problem)
+	}
+	for _, s := range servicesOf(v, &h.HookSpec) {
+		image := s.Spec.TaskTemplate.ContainerSpec.Image
+		result.Images[s.Spec.Name] = image
+		given, u := h.Given[s.ID], s.UpdateStatus
+		switch {
+		case given == "" || given != image && (s.Previous == nil || s.Previous.TaskTemplate.ContainerSpec.Image != given):
+		case u == nil && outdated(v, s), u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted):
+			return result, false
+		case u != nil && u.State != swarm.UpdateStateCompleted && (given == image || s.UpdatedAt.After(called)):
+			problems = append(problems, fmt.Sprintf("service %s: %s", s.Spec.Name, u.Message))
+		}
+	}
+	return ending(result, problems...)
+}
+
+// outdated reports whether a service has tasks that an update is about to replace.
+func outdated(v *store.View, s *api.Service) bool {
+	for t := range v.Tasks.By(store.ByService, s.ID) {
+		if t.Revision != s.Revision && t.DesiredState == swarm.TaskStateRunning && !api.Terminal(t.Status.State) {
+			return true
+		}
+	}
+	return false
+}
+
+func ending(result api.HookResult, problems ...string) (api.HookResult, bool) {
+	if result.State, result.Error = api.HookSucceeded, strings.Join(problems, "; "); result.Error != "" {
+		result.State = api.HookFailed
+	}
+	return result, true
+}
