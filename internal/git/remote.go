@@ -14,6 +14,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/format/pktline"
 	"github.com/go-git/go-git/v5/plumbing/protocol/packp"
+	"github.com/go-git/go-git/v5/plumbing/protocol/packp/capability"
 	"github.com/go-git/go-git/v5/plumbing/transport"
 	githttp "github.com/go-git/go-git/v5/plumbing/transport/http"
 	gitssh "github.com/go-git/go-git/v5/plumbing/transport/ssh"
@@ -56,6 +57,8 @@ func connect(ctx context.Context, f api.GitFetch) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+	// go-git turns multi_ack off, as it cannot say with it what it has. It has nothing here, and Azure DevOps insists.
+	transport.UnsupportedCapabilities = []capability.Capability{capability.ThinPack}
 	s := &session{}
 	if e.Protocol == "ssh" {
 		err = s.dialSSH(e, f)
