@@ -4,9 +4,6 @@ import (
 	"context"
 	"io/fs"
 	"os"
-	"path/filepath"
-
-	"github.com/compose-spec/compose-go/v2/types"
 )
 
 // A stack file that somebody sends from elsewhere must not get at the files of this machine: the program may be the
@@ -53,18 +50,4 @@ func (nowhere) Dir(string) string  { return "" }
 
 func (nowhere) Load(_ context.Context, path string) (string, error) {
 	return "", &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
-}
-
-// onNodes refuses the relative path of a directory on the nodes if there is no directory that it could start from.
-func (c converter) onNodes(where, path string) error {
-	if !c.disk.none || filepath.IsAbs(path) {
-		return nil
-	}
-	return c.checker.errorAt(where, "%q starts at no known directory here: write the whole path on the nodes", path)
-}
-
-// boundDirectory returns the directory that a volume consists of, if it is one of the nodes' own.
-func boundDirectory(v types.VolumeConfig) (path string, ok bool) {
-	path, ok = v.DriverOpts["device"]
-	return path, ok && v.DriverOpts["o"] == "bind"
 }

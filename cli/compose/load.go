@@ -41,6 +41,9 @@ type Input struct {
 	// Alone is set if the stack is of somebody who is not at this machine. Then Stdin is all there is: no file is read,
 	// and fields that name one are refused. See ofMachine.
 	Alone bool
+	// Remote is set if the files are not where the user or the nodes have them, as in a manager's checkout of a repository.
+	// Then a path on the nodes cannot start at their directory.
+	Remote bool
 }
 
 // Project is the result of reading, checking and merging Compose files.
@@ -55,6 +58,7 @@ type Project struct {
 	refused bool
 	// verbatim is set if variables are not interpolated.
 	verbatim bool
+	remote   bool // see Input.Remote
 }
 
 // Load reads the files. A field that is not honored causes an error or a warning, as Fields defines.
@@ -67,7 +71,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Project{env: env, verbatim: in.Verbatim, disk: in.disk()}
+	p := &Project{env: env, verbatim: in.Verbatim, remote: in.Remote, disk: in.disk()}
 	missing, odd := map[string]bool{}, map[string]bool{}
 	looked := 0
 	vars := substitution{
@@ -105,6 +109,9 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 		}
 		if p.model, err = load(ctx, details, in, vars); err == nil {
 			p.layers = layers(ctx, details, in, vars)
+			if in.Remote {
+				err = p.unresolve(ctx, details, in, vars)
+			}
 			break
 		}
 	}
@@ -229,7 +236,7 @@ func (s *silence) end() {
 
 // load calls compose-go, which merges, extends, includes, interpolates and parses the short forms of fields. Names,
 // defaults and environments are handled by this package, as docker stack deploy does it.
-func load(ctx context.Context, details types.ConfigDetails, in Input, vars substitution) (model *types.Project, err error) {
+func load(ctx context.Context, details types.ConfigDetails, in Input, vars substitution, more ...func(*loader.Options)) (model *types.Project, err error) {
 	logger.begin()
 	defer logger.end()
 	// It panics on types that its own schema does not guarantee.
@@ -256,6 +263,9 @@ func load(ctx context.Context, details types.ConfigDetails, in Input, vars subst
 			vars := vars
 			vars.lookup = mapping // an included file may have its own variables
 			return vars.replace(text)
+		}
+		for _, set := range more {
+			set(o)
 		}
 	})
 }

@@ -40,6 +40,8 @@ func read(ctx context.Context, cli *command.CLI, in command.Input, name string) 
 		if dir, err = os.Getwd(); err != nil {
 			return nil, err
 		}
+	}
+	if cli.Visitor == nil && cli.Checkout == nil {
 		environ, profile = os.Environ(), os.Getenv("COMPOSE_PROFILES")
 	}
 	var files []string
@@ -57,7 +59,7 @@ func read(ctx context.Context, cli *command.CLI, in command.Input, name string) 
 	}
 	return compose.Load(ctx, compose.Input{
 		Name: name, Files: files, Stdin: cli.In, Dir: dir, Env: env, EnvFiles: in.List("env-file"), Profiles: profiles,
-		Verbatim: in.Bool("skip-interpolation"), Alone: cli.Visitor != nil,
+		Verbatim: in.Bool("skip-interpolation"), Alone: cli.Visitor != nil, Remote: cli.Checkout != nil,
 	})
 }
 
@@ -92,6 +94,9 @@ func load(ctx context.Context, cli *command.CLI, in command.Input, name string) 
 	cli.Warn(project.Warnings)
 	if err != nil {
 		return nil, err
+	}
+	if cli.Checkout != nil {
+		stack.Source = cli.Checkout.Source
 	}
 	return stack, stack.Refused()
 }
