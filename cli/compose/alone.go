@@ -4,6 +4,8 @@ import (
 	"context"
 	"io/fs"
 	"os"
+
+	"shoal/cli/compose/encrypted"
 )
 
 // A stack file that somebody sends from elsewhere must not get at the files of this machine: the program may be the
@@ -25,14 +27,22 @@ var ofMachine = map[string]string{
 var loaded = []string{"include", "services.*.env_file", "services.*.extends.file", "services.*.label_file"}
 
 // disk reads files, unless there are none for a stack. All files of this package are read with it.
-type disk struct{ none bool }
+type disk struct {
+	none      bool
+	artifacts map[string]*Artifact
+	keys      *encrypted.Keys
+	warn      func(text string) // may be nil
+}
 
-func (in Input) disk() disk { return disk{none: in.Alone} }
+func (in Input) disk() disk { return disk{none: in.Alone, artifacts: in.Artifacts, keys: in.Keys} }
 
 // read reads at most maxFile bytes of a file.
 func (d disk) read(path string) ([]byte, error) {
 	if d.none {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
+	}
+	if name := unpacked(path); name != path {
+		return readPacked(d.artifacts, name)
 	}
 	f, err := os.Open(path)
 	if err != nil {

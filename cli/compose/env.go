@@ -17,7 +17,7 @@ import (
 
 // environment returns the variables for interpolation: the environment of the command, then the files of --env-file.
 // Like docker stack deploy, it does not read .env on its own.
-func environment(in Input) (map[string]string, error) {
+func environment(in Input, d disk) (map[string]string, error) {
 	env := maps.Clone(in.Env)
 	if env == nil {
 		env = map[string]string{}
@@ -28,7 +28,7 @@ func environment(in Input) (map[string]string, error) {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(in.Dir, path)
 		}
-		values, err := in.disk().interpreted(path, env)
+		values, err := d.interpreted(path, env)
 		if err != nil {
 			return nil, err
 		}
@@ -41,16 +41,25 @@ func environment(in Input) (map[string]string, error) {
 	return env, nil
 }
 
-// readText reads a text file in any encoding that Text supports.
+// readText reads a file of variables in any encoding that Text supports.
 func (d disk) readText(path string) ([]byte, error) {
 	data, err := d.read(path)
 	if err != nil {
 		return nil, err
 	}
-	if data, err = Text(path, data); err == nil && !bytes.Contains(data, []byte("\n")) {
-		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n")) // lines as old Macs and some editors end them
+	if data, err = d.plainVariables(path, data); err != nil {
+		return nil, err
 	}
-	return data, err
+	data, err = Text(path, data)
+	return withLineFeeds(data), err
+}
+
+// withLineFeeds converts a text whose lines end as old Macs and some editors end them.
+func withLineFeeds(text []byte) []byte {
+	if bytes.Contains(text, []byte("\n")) {
+		return text
+	}
+	return bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 }
 
 // interpreted reads a file of variables like Compose, which interprets quotes, escapes and variables.
@@ -135,7 +144,7 @@ func (p *Project) addEnv(name string, s types.ServiceConfig, env map[string]*str
 		values, err := p.envFile(name, file)
 		if errors.Is(err, fs.ErrNotExist) && !bool(file.Required) {
 			where := fmt.Sprintf("services.%s.env_file[%d]", name, i)
-			p.Warnings = append(p.Warnings, p.checker.errorAt(where, "%s is not there, and need not be: it is left out", file.Path).Error())
+			p.Warnings = append(p.Warnings, p.checker.errorAt(where, "%s is not there, and need not be: it is left out", unpacked(file.Path)).Error())
 			continue
 		}
 		if err != nil {

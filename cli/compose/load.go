@@ -21,6 +21,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v4"
+
+	"shoal/cli/compose/encrypted"
 )
 
 // Input is what a stack is loaded from.
@@ -30,12 +32,18 @@ type Input struct {
 	// Files are paths; later files override earlier ones. "-" is Stdin.
 	Files []string
 	Stdin io.Reader
+	// Artifacts holds the entries of Files that are from a registry. They cannot name files of this machine.
+	Artifacts map[string]*Artifact
 	// Dir is the base of relative paths, and Env holds the variables for interpolation.
 	Dir string
 	Env map[string]string
 	// EnvFiles are files with further variables; Env overrides them.
 	EnvFiles []string
-	Profiles []string
+	// Set names variables of Env that the files must use, and Withheld those of the user's environment if Env leaves it out.
+	Set, Withheld []string
+	Profiles      []string
+	// Keys decrypt the files of secrets and variables. Without Keys they stay encrypted, with a warning.
+	Keys *encrypted.Keys
 	// Verbatim disables interpolation.
 	Verbatim bool
 	// Alone is set if the stack is of somebody who is not at this machine. Then Stdin is all there is: no file is read,
@@ -63,20 +71,12 @@ type Project struct {
 
 // Load reads the files. A field that is not honored causes an error or a warning, as Fields defines.
 func Load(ctx context.Context, in Input) (*Project, error) {
-	sources, dir, err := open(in)
-	if err != nil {
-		return nil, err
-	}
-	env, err := environment(in)
-	if err != nil {
-		return nil, err
-	}
-	p := &Project{env: env, verbatim: in.Verbatim, remote: in.Remote, disk: in.disk()}
+	p := &Project{verbatim: in.Verbatim, remote: in.Remote}
 	missing, odd := map[string]bool{}, map[string]bool{}
 	looked := 0
 	vars := substitution{
 		lookup: func(name string) (string, bool) {
-			value, ok := env[name]
+			value, ok := p.env[name]
 			if looked += len(value); looked > maxLooked {
 				return "", ok // an error follows
 			}
@@ -85,19 +85,14 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 		missing: func(name string) { missing[name] = true },
 		odd:     func(text string) { odd[text] = true },
 	}
-	r := reader{in: in, vars: vars, done: map[string]bool{}, entries: expansion{}}
-	p.checker = newChecker(r.text)
-	p.checker.alone = in.Alone
-	r.checker = p.checker
-	for _, s := range sources {
-		if err := r.check(s, dir, dir); err != nil {
-			return nil, err
-		}
-		p.checker.noteLists(s)
-	}
-	if err := r.entries.check(p.checker.bases); err != nil {
+	r, err := p.read(in, vars)
+	if err != nil {
 		return nil, err
 	}
+	if err := r.checkSet(); err != nil {
+		return nil, err
+	}
+	sources, dir, env := r.sources, r.dir, p.env
 	for _, pruned := range []bool{false, true} { // if loading fails, retry without the fields that are not honored
 		details := types.ConfigDetails{WorkingDir: dir, Environment: maps.Clone(env)}
 		for _, s := range sources {
@@ -109,6 +104,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 		}
 		if p.model, err = load(ctx, details, in, vars); err == nil {
 			p.layers = layers(ctx, details, in, vars)
+			p.dropBases(sources)
 			if in.Remote {
 				err = p.unresolve(ctx, details, in, vars)
 			}
@@ -126,13 +122,16 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 		if refused != nil && (pos.File == "" || p.checker.refuses(pos) || strings.Contains(err.Error(), "additional properties") || strings.Contains(err.Error(), "false schema")) {
 			return nil, refused
 		}
-		return nil, errors.Join(refused, located)
+		return nil, errors.Join(refused, located, r.withheld())
 	}
-	var refused error
-	p.Warnings, refused = p.checker.judge(func(service string) bool {
+	warnings, refused := p.checker.judge(func(service string) bool {
 		_, disabled := p.model.DisabledServices[service]
 		return disabled
 	})
+	p.Warnings = append(p.Warnings, warnings...)
+	if err := r.withheld(); err != nil {
+		p.Warnings = append(p.Warnings, err.Error())
+	}
 	if refused != nil {
 		p.refused = true
 		_, more := p.Stack(cmp.Or(in.Name, "stack"))
@@ -151,12 +150,28 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	return p, nil
 }
 
-// open reads the files that the user named. Relative paths in all of them start at the first one's directory.
+// note adds a warning, once.
+func (p *Project) note(text string) {
+	if !slices.Contains(p.Warnings, text) {
+		p.Warnings = append(p.Warnings, text)
+	}
+}
+
+// open reads the files that the user named. Relative paths in all of them start at the directory of the first one that
+// is not from an artifact.
 func open(in Input) (sources []*source, dir string, err error) {
 	if len(in.Files) == 0 {
 		return nil, "", errors.New("please specify a Compose file (with --compose-file)")
 	}
-	for i, file := range in.Files {
+	for _, file := range in.Files {
+		if a := in.Artifacts[file]; a != nil {
+			packed, err := a.sources()
+			if err != nil {
+				return nil, "", err
+			}
+			sources = append(sources, packed...)
+			continue
+		}
 		var content []byte
 		name, folder := file, in.Dir
 		switch {
@@ -174,16 +189,14 @@ func open(in Input) (sources []*source, dir string, err error) {
 		if err != nil {
 			return nil, "", err
 		}
-		if i == 0 {
-			dir = folder
-		}
+		dir = cmp.Or(dir, folder)
 		s, err := parse(name, content)
 		if err != nil {
 			return nil, "", err
 		}
 		sources = append(sources, s)
 	}
-	return sources, dir, nil
+	return sources, cmp.Or(dir, in.Dir), nil
 }
 
 // layers loads each file of the command line separately, if there are several: a variable in a later file wins, whether
@@ -272,7 +285,7 @@ func load(ctx context.Context, details types.ConfigDetails, in Input, vars subst
 
 // warnMissing warns about variables that are not set, with a hint if .env has them.
 func (p *Project) warnMissing(missing map[string]bool, dir string) {
-	dotenv, _ := p.disk.readEnvFile(filepath.Join(dir, ".env"))
+	dotenv, _ := disk{none: p.disk.none}.readEnvFile(filepath.Join(dir, ".env"))
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		text := fmt.Sprintf("the variable %s is not set: it is replaced by nothing", name)
 		if _, ok := dotenv[name]; ok {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -19,12 +20,43 @@ type reader struct {
 	done        map[string]bool
 	projectName string
 	entries     expansion
+	disk        disk
+	// sources are the files that the user named, and dir is where their relative paths start.
+	sources []*source
+	dir     string
+	uses    uses
+}
+
+// read reads and checks the files and their variables, without the library.
+func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
+	p.disk = in.disk()
+	p.disk.warn = p.note
+	r = &reader{in: in, vars: vars, done: map[string]bool{}, entries: expansion{}, disk: p.disk}
+	if r.sources, r.dir, err = open(in); err != nil {
+		return nil, err
+	}
+	if p.env, err = environment(in, p.disk); err != nil {
+		return nil, err
+	}
+	r.in.Withheld = slices.DeleteFunc(slices.Clone(in.Withheld), func(name string) bool { _, set := p.env[name]; return set })
+	p.checker = newChecker(r.text)
+	p.checker.alone = in.Alone
+	r.checker = p.checker
+	for _, s := range r.sources {
+		p.Warnings = append(p.Warnings, s.warnings...)
+		if err := r.check(s, r.dir, r.dir); err != nil {
+			return nil, err
+		}
+		p.checker.noteLists(s)
+	}
+	return r, r.entries.check(p.checker.bases)
 }
 
 // check checks a file. The files that it includes are relative to dir, those that it extends to base.
 func (r *reader) check(s *source, dir, base string) error {
 	r.checker.file(s)
 	for _, doc := range s.docs {
+		r.uses.document(doc)
 		if n := child(doc, "name"); n != nil {
 			r.projectName = r.text(n.Value)
 		}
@@ -38,6 +70,7 @@ func (r *reader) check(s *source, dir, base string) error {
 		for i := 0; i+1 < len(services.Content); i += 2 {
 			name, service := services.Content[i].Value, services.Content[i+1]
 			r.entries.add(name, service, r.text)
+			r.noteEnvironment(service, base)
 			if err := r.extended(s, name, service, base); err != nil {
 				return err
 			}
@@ -64,11 +97,12 @@ func (r *reader) labelFiles(service string, n *yaml.Node, base string) error {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(base, path)
 		}
-		data, err := r.in.disk().read(path)
+		data, err := r.disk.read(path)
 		if err != nil {
 			continue // the library reports it
 		}
 		text, err := Text(path, data)
+		r.disk.staysEncrypted(path, data, "labels are never decrypted")
 		if err == nil && !bytes.Equal(text, data) {
 			err = fmt.Errorf("%s: begins with a byte-order mark or is in UTF-16: save it as UTF-8 without one", path)
 		}
@@ -110,12 +144,29 @@ func (r *reader) included(list *yaml.Node, dir string) error {
 			if folder == "" {
 				folder = filepath.Dir(path)
 			}
+			r.includedEnvFiles(entry, dir, folder)
 			if err := r.check(s, folder, folder); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// includedEnvFiles warns about encrypted files with the variables of an included file: the library reads them itself.
+func (r *reader) includedEnvFiles(entry *yaml.Node, dir, folder string) {
+	var paths []string
+	for _, n := range listed(child(entry, "env_file")) {
+		paths = append(paths, absolute(dir, r.text(n.Value)))
+	}
+	if paths == nil {
+		paths = []string{filepath.Join(folder, ".env")}
+	}
+	for _, path := range paths {
+		if data, err := r.disk.read(path); err == nil {
+			r.disk.staysEncrypted(path, data, "files of include are never decrypted; use --env-file with --decrypt")
+		}
+	}
 }
 
 // extended checks the service that another extends, in the same file or in another, of which it checks nothing else.
@@ -135,7 +186,7 @@ func (r *reader) extended(in *source, service string, n *yaml.Node, base string)
 	r.checker.bases[service] = append(r.checker.bases[service], other)
 	if file != nil {
 		path := absolute(base, r.text(file.Value))
-		content, err := r.in.disk().read(path)
+		content, err := r.disk.read(path)
 		if err != nil {
 			return nil //nolint:nilerr // loading reports it if the file is needed
 		}
@@ -152,6 +203,8 @@ func (r *reader) extended(in *source, service string, n *yaml.Node, base string)
 	r.checker.service(in, other)
 	for _, doc := range in.docs {
 		if n := child(child(doc, "services"), other); n != nil {
+			r.uses.node(n)
+			r.noteEnvironment(n, base)
 			if err := r.extended(in, other, n, base); err != nil {
 				return err
 			}
@@ -166,7 +219,7 @@ func (r *reader) open(path string) (*source, error) {
 		return nil, nil
 	}
 	r.done[path] = true
-	content, err := r.in.disk().read(path)
+	content, err := r.disk.read(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil // loading reports it
 	}

@@ -41,6 +41,8 @@ type source struct {
 	name    string // as the user wrote it
 	content []byte
 	docs    []*yaml.Node
+	// Only files of artifacts have these: services that were added for others to extend, and what was left out.
+	bases, warnings []string
 }
 
 func readBounded(r io.Reader, name string) ([]byte, error) {
@@ -164,6 +166,20 @@ func child(n *yaml.Node, key string) *yaml.Node {
 		}
 	}
 	return nil
+}
+
+// listed returns the entries of a list, or the value of a field that may be a list and is not.
+func listed(n *yaml.Node) (all []*yaml.Node) {
+	switch {
+	case n == nil:
+	case n.Kind != yaml.SequenceNode:
+		all = append(all, n)
+	default:
+		for _, entry := range n.Content {
+			all = append(all, follow(entry))
+		}
+	}
+	return all
 }
 
 // merges reports whether a key merges another mapping into its own.

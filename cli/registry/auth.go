@@ -39,19 +39,27 @@ func Auth(ctx context.Context, image string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("image %q: %w", image, err)
 	}
-	config, err := readCredentials()
+	auth, err := loginFor(ctx, reference.Domain(named))
 	if err != nil {
 		return "", err
 	}
-	host := reference.Domain(named)
+	return registry.EncodeAuthConfig(auth)
+}
+
+// loginFor returns the credentials of "docker login" for a registry, which are empty without a login.
+func loginFor(ctx context.Context, host string) (registry.AuthConfig, error) {
+	config, err := readCredentials()
+	if err != nil {
+		return registry.AuthConfig{}, err
+	}
 	if host == "docker.io" {
 		host = dockerHub
 	}
 	auth, err := config.lookup(ctx, host)
 	if err != nil {
-		return "", fmt.Errorf("credentials for %s: %w", host, err)
+		return auth, fmt.Errorf("credentials for %s: %w", host, err)
 	}
-	return registry.EncodeAuthConfig(auth)
+	return auth, nil
 }
 
 func readCredentials() (credentials, error) {

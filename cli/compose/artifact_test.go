@@ -1,0 +1,138 @@
+package compose
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func fromArtifact(a *Artifact, dir string, overrides ...string) Input {
+	return Input{Files: append([]string{"a"}, overrides...), Artifacts: map[string]*Artifact{"a": a}, Dir: dir, Remote: true}
+}
+
+func artifactOf(file string, more ...Layer) *Artifact {
+	return &Artifact{Name: "oci://r/shop:1", Layers: append([]Layer{{StackFile, "compose.yaml", []byte(file)}}, more...)}
+}
+
+func TestArtifactsReadNoFilesOfTheUser(t *testing.T) {
+	dir := folder(t, map[string]string{"mine": "A=1", "mine.yml": "services: {web: {image: mine}}"})
+	base := Layer{ExtendedFile, "base.yml", []byte(`services: {files: {image: web, env_file: mine}, loop: {extends: loop}, home: {image: web, volumes: ["~/x:/x"]}}`)}
+	const none = "may not read those of this machine"
+	for file, want := range map[string]string{
+		"services: {web: {image: web, env_file: mine}}":                       none,
+		"services: {web: {image: web, env_file: [{path: DIR/mine}]}}":         none,
+		"services: {web: {image: web, env_file: '${F:-DIR/mine}'}}":           none,
+		"x-e: &e {env_file: DIR/mine}\nservices: {web: {<<: *e, image: web}}": none,
+		"x-k: &k env_file\nservices: {web: {image: web, *k : mine}}":          none,
+		"services: {web: {image: web}}\nsecrets: {s: {file: DIR/mine}}":       none,
+		"services: {web: {image: web}}\n---\nconfigs: {c: {file: ./mine}}":    none,
+		"services: {web: {extends: {file: DIR/mine.yml, service: web}}}":      none,
+		"services: {web: {extends: {file: base.yml, service: files}}}":        none,
+		"services: {web: {extends: {file: base.yml, service: loop}}}":         "in a circle",
+		"services: {web: {extends: {file: base.yml, service: home}}}":         "is a relative path",
+		"services: {web: {extends: {file: base.yml}}}":                        "names no service",
+		"services: {web: {image: web, !!binary ZW52X2ZpbGU=: mine}}":          "a key must be a plain text",
+		"services: {web: {image: web, label_file: mine}}":                     "label_file is not supported in an artifact",
+		"include: [mine.yml]":                                "include is not supported in an artifact",
+		"services: {web: {image: web, volumes: ['.:/src']}}": "is a relative path",
+		"# nothing": "has no Compose file",
+	} {
+		a := artifactOf(strings.ReplaceAll(file, "DIR", filepath.ToSlash(dir)), base)
+		if _, _, err := converted(t, fromArtifact(a, dir)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", file, err, want)
+		}
+	}
+}
+
+func TestOverridesOfArtifactsReadFiles(t *testing.T) {
+	dir := folder(t, map[string]string{
+		"prod/over.yml": "services: {web: {env_file: web.env}}\nsecrets: {db: {file: db.txt}}", "prod/web.env": "B=mine", "prod/db.txt": "s3cret",
+	})
+	a := artifactOf("services: {web: {image: web, build: ., env_file: web.env}}\nsecrets: {db: {file: db.txt}}", Layer{EnvFile, "web.env", []byte(`A="theirs"`)})
+	stack, warnings, err := converted(t, fromArtifact(a, dir, "prod/over.yml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if env := stack.Services[0].Spec.TaskTemplate.ContainerSpec.Env; !slices.Equal(env, []string{"A=theirs", "B=mine"}) || string(stack.Secrets[0].Data) != "s3cret" {
+		t.Errorf("%q and %q", env, stack.Secrets[0].Data)
+	}
+	if !strings.Contains(warnings, "services.web.build is ignored") {
+		t.Errorf("warnings: %s", warnings)
+	}
+}
+
+func TestPackedStacksAreTheSame(t *testing.T) {
+	dir := folder(t, map[string]string{
+		"s.yml": `
+x-common: &common {env_file: web.env, configs: [conf]}
+services:
+  web:
+    <<: *common
+    extends: {file: lib/base.yml, service: app}
+    environment: {DOMAIN: "${DOMAIN:?}", UNSET: }
+    command: >
+      folded
+      text
+  worker: {<<: *common, image: "worker:${TAG:-1}"}
+configs:
+  conf: {file: conf}
+`,
+		"prod.yml":     "services: {worker: {env_file: [{path: web.env}, {path: absent, required: false}], configs: !reset []}}",
+		"lib/base.yml": "services: {app: {extends: root, user: app}, root: {image: web, env_file: base.env}, private: {image: hidden}}",
+		"lib/base.env": "\uFEFFBASE=1\r\n", "web.env": `QUOTED="a b"`, "conf": "  indented\r\n\t$host ${x} é\u2028\n\n",
+	})
+	local := Input{Files: []string{"s.yml", "prod.yml"}, Dir: dir}
+	packed, err := Pack(t.Context(), local, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, layer := range packed.Layers {
+		if text := layer.Name + string(layer.Data); strings.Contains(text, "hidden") || strings.Contains(text, dir) {
+			t.Errorf("published: %s", text)
+		}
+	}
+	remote := fromArtifact(&packed.Artifact, t.TempDir())
+	local.Env = map[string]string{"DOMAIN": "example.com"}
+	remote.Env = local.Env
+	want, _, err := converted(t, local)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, _, err := converted(t, remote)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want.Services, got.Services) + cmp.Diff(want.Configs, got.Configs); diff != "" {
+		t.Error(diff)
+	}
+	if diff := cmp.Diff(map[string]string{"web": "web"}, packed.Images) + cmp.Diff([]string{"worker"}, packed.Unpinned); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestPackRefuses(t *testing.T) {
+	for file, want := range map[string]string{
+		"services: {web: {build: .}}":                                         "services.web has no image",
+		"services: {web: {image: web, profiles: [x], volumes: ['./a:/a']}}":   "is a relative path",
+		"services: {web: {image: web, env_file: text}}":                       "text may hold credentials",
+		"services: {web: {image: web, env_file: $F}}":                         "depends on who deploys",
+		"services: {web: {image: web, environment: [DB_PASSWORD=hunter2]}}":   "DB_PASSWORD: looks like a credential",
+		"services: {web: {image: web, environment: {DB: 'pg://u:p@db/x'}}}":   "DB: looks like a credential",
+		"services: {web: {image: web}}\nsecrets: {s: {file: text}}":           "secrets are never published",
+		"services: {web: {image: web}}\nconfigs: {c: {file: binary}}":         "no text in UTF-8",
+		"services: {web: {image: web}}\nconfigs: {c: {file: key}}":            "key has a private key",
+		"include: [other.yml]":                                                "include: cannot be published",
+		"services: {web: {image: web, stop_grace_period: '${WAIT:?}'}}":       "give an example with --set",
+		"services: {web: {extends: {file: s.yml, service: web}, image: a}}":   "in a circle",
+		"services: {web: {image: web, environment: {PASSWORD_FILE: /run/s}}}": "",
+	} {
+		dir := folder(t, map[string]string{"s.yml": file, "text": "A=1", "binary": "\xff\x00", "key": "-----BEGIN PRIVATE KEY-----"})
+		_, err := Pack(t.Context(), Input{Files: []string{"s.yml"}, Dir: dir}, false)
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", file, err, want)
+		}
+	}
+}
