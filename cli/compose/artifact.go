@@ -56,7 +56,7 @@ func (a *Artifact) StackName(env map[string]string) (name string, err error) {
 
 // sources returns the stack files, rewritten so that they name no file outside of the artifact.
 func (a *Artifact) sources() (all []*source, err error) {
-	c := confiner{artifact: a, extended: map[string][]*yaml.Node{}, left: maxNodes}
+	c := confiner{artifact: a, extended: map[string][]*yaml.Node{}}
 	for _, layer := range a.Layers {
 		if layer.Kind != StackFile {
 			continue

@@ -47,6 +47,13 @@ func TestArtifactsReadNoFilesOfTheUser(t *testing.T) {
 	}
 }
 
+func TestArtifactsDoNotExpandWithoutBound(t *testing.T) {
+	a := artifactOf("x-a: &a " + strings.Repeat("a", 1<<20) + "\nx-b: [" + strings.Repeat("*a ,", 50_000) + "]")
+	if _, _, err := converted(t, fromArtifact(a, t.TempDir())); err == nil || !strings.Contains(err.Error(), "16 MiB once its aliases are followed") {
+		t.Error(err)
+	}
+}
+
 func TestOverridesOfArtifactsReadFiles(t *testing.T) {
 	dir := folder(t, map[string]string{
 		"prod/over.yml": "services: {web: {env_file: web.env}}\nsecrets: {db: {file: db.txt}}", "prod/web.env": "B=mine", "prod/db.txt": "s3cret",

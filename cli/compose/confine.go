@@ -15,12 +15,16 @@ type confiner struct {
 	source   *source // being rewritten
 	// extended holds the documents of extended files, by name.
 	extended map[string][]*yaml.Node
-	// bases counts the services that were copied from them, and left the entries that all files may still have.
-	bases, left int
+	// bases counts the services that were copied from them, entries and text what all files expand to.
+	bases, entries, text int
 }
 
-// maxBases bounds the services that are copied from extended files. It also ends a circle of them.
-const maxBases = 1000
+const (
+	// maxBases bounds the services that are copied from extended files. It also ends a circle of them.
+	maxBases = 1000
+	// maxExpanded bounds the text of an artifact, in which a long value may have many aliases.
+	maxExpanded = 16 << 20
+)
 
 func (c *confiner) errorAt(n *yaml.Node, text string, args ...any) error {
 	return fmt.Errorf("%s: %s", Pos{c.source.name, n.Line}, fmt.Sprintf(text, args...))
@@ -58,13 +62,19 @@ func (c *confiner) file() (err error) {
 	return err
 }
 
-// count bounds the entries of all files together, before they are copied.
+// count bounds all files together as they will be once their aliases are expanded.
 func (c *confiner) count(n *yaml.Node) error {
-	size, err := measure{sizes: map[*yaml.Node]int{}}.size(n, 0)
-	if c.left -= size; err == nil && c.left < 0 {
-		err = fmt.Errorf("%s: more than %d entries once its aliases are followed", c.artifact.Name, maxNodes)
+	n = follow(n)
+	c.entries++
+	if c.text += len(n.Value) + len(n.Tag) + len(n.HeadComment) + len(n.LineComment) + len(n.FootComment); c.entries > maxNodes || c.text > maxExpanded {
+		return fmt.Errorf("%s: more than %d entries or %d MiB once its aliases are followed", c.artifact.Name, maxNodes, maxExpanded>>20)
 	}
-	return err
+	for _, inner := range n.Content {
+		if err := c.count(inner); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // service confines a service. from names the extended file that it was copied from, if any.

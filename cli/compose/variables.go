@@ -34,6 +34,7 @@ type uses struct {
 	all      []Declared
 	index    map[string]int
 	meanings map[string]string
+	anchors  map[*yaml.Node]bool // that were searched
 	// envFiles are files of variables, which may use others.
 	envFiles []string
 }
@@ -54,7 +55,16 @@ func (u *uses) add(v Declared) {
 
 // node adds the variables in all values below a node.
 func (u *uses) node(n *yaml.Node) {
-	if n = follow(n); n.Kind == yaml.ScalarNode {
+	if n = follow(n); n.Anchor != "" {
+		if u.anchors[n] {
+			return
+		}
+		if u.anchors == nil {
+			u.anchors = map[*yaml.Node]bool{}
+		}
+		u.anchors[n] = true
+	}
+	if n.Kind == yaml.ScalarNode {
 		variablesIn(n.Value, u.add)
 	}
 	for i, c := range n.Content {
