@@ -344,7 +344,7 @@ func (c converter) data(path string, o types.FileObjectConfig) ([]byte, error) {
 		if err != nil {
 			return nil, c.checker.errorAt(path+".file", "%v", err)
 		}
-		return data, nil
+		return c.plainObject(path, o.File, data)
 	case o.Environment != "":
 		value, ok := c.env[o.Environment]
 		if !ok {

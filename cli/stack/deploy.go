@@ -61,14 +61,15 @@ type deployment struct {
 }
 
 func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
-	if err := validStacks(in.Args[:1]); err != nil {
-		return err
-	}
-	p, err := previewOf(in, in.Args[0])
+	files, name, err := stackOf(ctx, cli, in)
 	if err != nil {
 		return err
 	}
-	stack, err := load(ctx, cli, in, p.stackName(in.Args[0]))
+	p, err := previewOf(in, name)
+	if err != nil {
+		return err
+	}
+	stack, err := files.load(ctx, p.stackName(name))
 	if err != nil {
 		return err
 	}

@@ -53,11 +53,11 @@ type Plan struct {
 }
 
 func runPlan(ctx context.Context, cli *command.CLI, in command.Input) error {
-	name := in.Args[0]
-	if err := validStacks(in.Args); err != nil {
+	files, name, err := stackOf(ctx, cli, in)
+	if err != nil {
 		return err
 	}
-	stack, err := load(ctx, cli, in, name)
+	stack, err := files.load(ctx, name)
 	if err != nil {
 		return err
 	}

@@ -22,13 +22,13 @@ import (
 func Commands() []command.Spec {
 	all := slices.Concat(fileCommands(), releaseCommands(), []command.Spec{
 		{
-			Name: "deploy", Aliases: []string{"up"}, Args: "STACK", Usage: "Deploy a new stack or update an existing stack",
-			Flags: deployFlags(), Arity: command.One, Run: runDeploy,
+			Name: "deploy", Aliases: []string{"up"}, Args: stackArgs, Usage: "Deploy a new stack or update an existing stack",
+			Flags: deployFlags(), Arity: stackArity, Run: runDeploy,
 		},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List stacks", Flags: flags.Set{flags.Text("format", "", format.Usage)}, Arity: command.None, Run: command.Connected(runList)},
 		{
-			Name: "plan", Args: "STACK", Usage: "Show what deploying a stack would change, and where its tasks would run",
-			Flags: planFlags(), Arity: command.One, Run: runPlan,
+			Name: "plan", Args: stackArgs, Usage: "Show what deploying a stack would change, and where its tasks would run",
+			Flags: planFlags(), Arity: stackArity, Run: runPlan,
 		},
 		{Name: "ps", Args: "STACK", Usage: "List the tasks in the stack", Flags: service.TaskFlags(), Arity: command.One, Run: command.Connected(runTasks)},
 		{
