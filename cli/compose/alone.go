@@ -4,9 +4,8 @@ import (
 	"context"
 	"io/fs"
 	"os"
-	"path/filepath"
 
-	"github.com/compose-spec/compose-go/v2/types"
+	"shoal/cli/compose/encrypted"
 )
 
 // A stack file that somebody sends from elsewhere must not get at the files of this machine: the program may be the
@@ -28,14 +27,22 @@ var ofMachine = map[string]string{
 var loaded = []string{"include", "services.*.env_file", "services.*.extends.file", "services.*.label_file"}
 
 // disk reads files, unless there are none for a stack. All files of this package are read with it.
-type disk struct{ none bool }
+type disk struct {
+	none      bool
+	artifacts map[string]*Artifact
+	keys      *encrypted.Keys
+	warn      func(text string) // may be nil
+}
 
-func (in Input) disk() disk { return disk{none: in.Alone} }
+func (in Input) disk() disk { return disk{none: in.Alone, artifacts: in.Artifacts, keys: in.Keys} }
 
 // read reads at most maxFile bytes of a file.
 func (d disk) read(path string) ([]byte, error) {
 	if d.none {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
+	}
+	if name := unpacked(path); name != path {
+		return readPacked(d.artifacts, name)
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -53,18 +60,4 @@ func (nowhere) Dir(string) string  { return "" }
 
 func (nowhere) Load(_ context.Context, path string) (string, error) {
 	return "", &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
-}
-
-// onNodes refuses the relative path of a directory on the nodes if there is no directory that it could start from.
-func (c converter) onNodes(where, path string) error {
-	if !c.disk.none || filepath.IsAbs(path) {
-		return nil
-	}
-	return c.checker.errorAt(where, "%q starts at no known directory here: write the whole path on the nodes", path)
-}
-
-// boundDirectory returns the directory that a volume consists of, if it is one of the nodes' own.
-func boundDirectory(v types.VolumeConfig) (path string, ok bool) {
-	path, ok = v.DriverOpts["device"]
-	return path, ok && v.DriverOpts["o"] == "bind"
 }

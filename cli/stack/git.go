@@ -60,11 +60,24 @@ func checkGitFlags(in command.Input) error {
 
 // deployFromGit has the managers follow a repository, and shows their deployment of its present commit.
 func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if len(in.Args) > 1 || isArtifact(in.Args[0]) {
+		return errors.New("with --git, the only argument is the name of the stack")
+	}
+	if err := validStacks(in.Args); err != nil {
+		return err
+	}
 	spec := api.GitSpec{
 		Stack: in.Args[0], URL: strings.TrimSpace(in.Text("git")), Ref: in.Text("ref"), Path: in.Text("path"), HostKey: in.Text("git-host-key"),
 		Credentials: in.Text("git-secret"), StatusToken: in.Text("git-status-secret"), AgeKeys: in.Text("age-secret"),
-		Files: in.List("compose-file"), Env: slices.Concat(in.List("env"), in.List("set")), EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
+		Files: in.List("compose-file"), Env: in.List("env"), EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
 		Prune: in.Bool("prune"), Build: in.Bool("build"), ResolveImage: in.Text("resolve-image"), Timeout: flags.Get[time.Duration](in.Set, "timeout"),
+	}
+	for _, setting := range in.List("set") {
+		name, value, err := settingOf(setting, os.LookupEnv)
+		if err != nil {
+			return err
+		}
+		spec.Set = append(spec.Set, name+"="+value)
 	}
 	if err := requireManager(ctx, cli); err != nil {
 		return err
@@ -173,6 +186,7 @@ func CommitArgs(s api.GitSpec) ([]string, error) {
 	}
 	add("compose-file", s.Files...)
 	add("env", s.Env...)
+	add("set", s.Set...)
 	add("env-file", s.EnvFiles...)
 	add("profile", s.Profiles...)
 	add("resolve-image", s.ResolveImage)

@@ -47,6 +47,7 @@ type GitSpec struct {
 	// The others are flags of "stack deploy".
 	Files        []string      `json:",omitempty"` // none: the usual names
 	Env          []string      `json:",omitempty"`
+	Set          []string      `json:",omitempty"`
 	EnvFiles     []string      `json:",omitempty"`
 	Profiles     []string      `json:",omitempty"`
 	Prune        bool          `json:",omitempty"`

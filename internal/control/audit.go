@@ -145,7 +145,8 @@ func describe(v *store.View, was, is api.Object) (d description, ok bool) {
 	case *api.GitStack:
 		d.name, d.stack = o.Stack, o.Stack
 		d.Changes = diff(was, is, func(a, b *api.GitStack) []string {
-			return append(plainChanges(a.GitSpec, b.GitSpec, "Stack", "Env"), specs.FieldChanges(struct{ Env []string }{a.Env}, struct{ Env []string }{b.Env})...)
+			type variables struct{ Env, Set []string } // only that they have changed
+			return append(plainChanges(a.GitSpec, b.GitSpec, "Stack", "Env", "Set"), specs.FieldChanges(variables{a.Env, a.Set}, variables{b.Env, b.Set})...)
 		})
 		return d, true // the same spec may come with other rights
 	case *api.Hook:

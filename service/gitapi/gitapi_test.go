@@ -40,7 +40,7 @@ type world struct {
 	statuses []string
 }
 
-var shop = api.GitSpec{Stack: "shop", URL: "https://git.example.com/shop", Credentials: "shop_git"}
+var shop = api.GitSpec{Stack: "shop", URL: "https://git.example.com/shop", Credentials: "shop_git", Set: []string{"password=s3cret"}}
 
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -252,6 +252,9 @@ func TestRights(t *testing.T) {
 		w.after(time.Minute, "a")
 		if s := w.status(); !strings.HasSuffix(s.Last.Output, "as "+ci.Caller().Name+"\n") || len(gitapi.List(w.LimitedTo("blog"))) > 0 {
 			t.Errorf("deployed for another, or shown to another: %+v", s.Requester)
+		}
+		if audited, _ := controltest.Audited(t, w.Control, 0); strings.Contains(fmt.Sprint(audited, w.status()), "s3cret") {
+			t.Errorf("the value of a variable is shown: %q, %v", audited, w.status().Set)
 		}
 		if err := clusterapi.RemoveToken(t.Context(), w.Control, ci.Caller().Name); err != nil {
 			t.Fatal(err)

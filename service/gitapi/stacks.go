@@ -169,6 +169,7 @@ func List(c *control.Control) []api.GitStatus {
 
 func status(v *store.View, g *api.GitStack) api.GitStatus {
 	s := api.GitStatus{GitStack: *g}
+	s.Env, s.Set = names(g.Env), names(g.Set) // a value may be that of a secret
 	if r := g.Requester; r != nil {
 		s.Requester = &api.Requester{Means: r.Means, Name: r.Name}
 	}
@@ -176,6 +177,14 @@ func status(v *store.View, g *api.GitStack) api.GitStatus {
 		s.Drift = releaseapi.Drift(v, g.Stack)
 	}
 	return s
+}
+
+func names(variables []string) (out []string) {
+	for _, v := range variables {
+		name, _, _ := strings.Cut(v, "=")
+		out = append(out, name)
+	}
+	return out
 }
 
 func withoutOutput(d *api.GitDeployment) *api.GitDeployment {
