@@ -39,6 +39,7 @@ import (
 	"shoal/service"
 	"shoal/service/volumes"
 	"shoal/task"
+	"shoal/task/builder"
 	"shoal/task/docker"
 	"shoal/task/imagegc"
 	"shoal/task/images"
@@ -107,9 +108,10 @@ func (h *host) newMember(plan membership.Plan) *member {
 	l := h.newLocal(id, state.Load, c.client.AskLeader, newImageFetcher(h.engine, c, log), outbox)
 	muter := gossip.NewMuter(c.hosts, l.mute)
 	data := newVolumeAgent(h.engine, c, state.Load, log)
+	builds := builder.New(builder.Config{Engine: h.engine, Dir: filepath.Join(h.cfg.DataDir, "builds"), Disk: usage.FileSystemOf, Log: log})
 	engine := &remote.Node{
 		Engine: h.engine, PortOwner: portOwnerOutsideMesh(h.mesh.ServesIPv6, h.mesh.user, h.mesh.http), Listeners: listenersOutside(h.mesh.ServesIPv6, h.mesh.user), Usage: l.usage, FileSystem: h.disk.measure,
-		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Volumes: data, Log: log,
+		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Volumes: data, Builder: builds, Log: log,
 	}
 	in := &intake{plan: plan, state: state, peers: c, renewer: renewer, local: l, muter: muter, heard: heard, took: h.metrics.Apply, log: log}
 	client := session.NewClient(session.ClientConfig{
@@ -132,7 +134,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	}
 
 	parts := membership.Parts{Plan: plan, Heard: heard, Client: c.client}
-	work := append(l.work(), c.node.Run, muter.Run, client.Run, renewer.Run, l.net.RotateKeys, l.inUse.Run, l.images.Run, l.attachments.RetryStarts,
+	work := append(l.work(), c.node.Run, muter.Run, client.Run, renewer.Run, l.net.RotateKeys, l.inUse.Run, l.images.Run, builds.Run, l.attachments.RetryStarts,
 		func(ctx context.Context) error {
 			outbox.Clients(earlierClients()) // before the first Hello
 			return describe.run(ctx)
@@ -234,7 +236,7 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 	m.keeper, m.sender = audit.NewKeeper(p.store, log), audit.NewSender(p.store, log)
 	m.control = control.New(control.Config{
 		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries,
-		Volumes: m.nodes, Transferred: m.volumes.Progress, Log: log,
+		Volumes: m.nodes, Builders: m.nodes, Transferred: m.volumes.Progress, Log: log,
 	})
 	m.Manager = membership.NewManager(membership.ManagerConfig{
 		Managers: members, Record: plan.Record, FollowedEpoch: followedEpoch, KeyStore: plan.KeyStore, Control: m.control, Client: p.client, Connected: m.sessions.Connected, Log: log,

@@ -1,5 +1,82 @@
 package httpapi
 
-import "shoal/internal/routes"
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"time"
 
-func (s *server) buildRoutes() routes.Table[who, where, handler] { return nil }
+	"shoal/internal/access"
+	"shoal/internal/api"
+	"shoal/internal/routes"
+	"shoal/service/buildapi"
+)
+
+// mediaBuild is a stream of frames in both directions at once; see api.FrameFiles.
+const mediaBuild = "application/vnd.shoal.build"
+
+func (s *server) buildRoutes() routes.Table[who, where, handler] {
+	on := routes.On[who, where, handler]
+	return routes.Table[who, where, handler]{
+		on("POST", "/shoal/builds/plan", may(access.Read, access.Services), managers, submit(buildapi.Plan)),
+		on("POST", "/shoal/builds", may(access.Update, access.Services), managersLive, s.buildImage),
+	}
+}
+
+// buildImage starts a build on a node, and copies frames in both directions until it ends or either side
+// disconnects.
+func (s *server) buildImage(w http.ResponseWriter, r *request) error {
+	kind, raw, err := api.ReadFrame(r.Body)
+	switch {
+	case err != nil:
+		return invalid("read the request: %v", err)
+	case kind != api.FrameOptions:
+		return invalid("the first frame must be the options, not %q", kind)
+	}
+	var build api.BuildRequest
+	if err := json.Unmarshal(raw, &build); err != nil {
+		return badJSON(err)
+	}
+	if w, err = r.stream(w, buildapi.Allowed(build.BuildSubject)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	name, node, err := buildapi.Start(ctx, r.control, build)
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = node.Close() })() // interrupts a blocked read
+	if s.journal != nil {
+		e := callerOf(ctx).Entry("build", "image", build.Image())
+		e.Stack, e.Changes = build.Stack, []string{"for " + build.Service + " on node " + name}
+		s.journal.Add(e)
+	}
+	rc := http.NewResponseController(w)
+	out := flushing{w, rc}
+	w.Header().Set("Content-Type", mediaBuild)
+	sent := make(chan struct{})
+	go func() {
+		defer close(sent)
+		_, _ = io.Copy(node, r.Body)
+		_, _ = io.Copy(io.Discard, r.Body)
+	}()
+	ended := false
+	if err = api.WriteFrame(out, api.FrameNode, []byte(name)); err == nil {
+		ended, _ = copyFrames(out, node)
+	}
+	if err == nil && !ended {
+		result := api.BuildResult{Error: "the node stopped answering", Retry: true}
+		if lost := r.lost(); lost != nil {
+			result = api.BuildResult{Error: lost.Error()}
+		}
+		_ = api.WriteFrameJSON(out, api.FrameResult, result) // the client may be the one that left
+	}
+	_ = node.Close()
+	// A client that still sends files would lose the result if the connection were closed before it has
+	// read that.
+	_ = rc.SetReadDeadline(time.Now().Add(resultTime))
+	<-sent
+	return nil
+}

@@ -4,7 +4,8 @@
 // Only images that this node pulled for tasks are removed (Record), and of these only what no
 // container uses, running or not, and no revision that the managers keep refers to: so each
 // service can still roll back without a pull. The leader knows that; without managers, nothing is
-// removed. The engine itself refuses to remove what is in use.
+// removed. The engine itself refuses to remove what is in use. Images of the cluster's own builds
+// are removed by the same rules, but also from a disk with room.
 package imagegc
 
 import (
@@ -66,13 +67,16 @@ type Collector struct {
 	updated time.Time // when the record was
 	rest    time.Time // until when nothing is tried
 	tried   int       // with which mark
+	built   builtTags
 
 	mu    sync.Mutex
 	stuck string
 }
 
 // New returns a Collector; Run starts it.
-func New(cfg Config) *Collector { return &Collector{cfg: cfg, log: cfg.Log.Named("images")} }
+func New(cfg Config) *Collector {
+	return &Collector{cfg: cfg, log: cfg.Log.Named("images"), built: builtTags{}}
+}
 
 // Stuck says why no image can be removed although the disk is too full; "" if that is not so.
 func (c *Collector) Stuck() string {
@@ -101,8 +105,10 @@ func (c *Collector) Run(ctx context.Context) error {
 // look removes images if the disk is too full.
 func (c *Collector) look(ctx context.Context, now time.Time) {
 	if now.Sub(c.updated) >= updateEvery {
-		if _, err := c.images(ctx, now); err != nil {
+		if all, err := c.images(ctx, now); err != nil {
 			c.log.Debug("cannot list the engine's images", zap.Error(err))
+		} else {
+			c.collectBuilt(ctx, all, now)
 		}
 	}
 	mark := c.mark()

@@ -1,7 +1,7 @@
 // Package remote contains the requests of the leader to a node's engine, and both ends
 // of them: reading a task's output, running a command in a task, finding the owner of a
 // port and the image that a name refers to, reading the HTTP requests that the node answered,
-// asking what the node and its tasks use, and jobs with volumes.
+// asking what the node and its tasks use, jobs with volumes, and builds.
 package remote
 
 import (
@@ -48,6 +48,7 @@ type Node struct {
 	FileSystem func(context.Context) (api.FileSystem, error)
 	AccessLog  AccessLog
 	Volumes    Volumes
+	Builder    Builder
 	// Canary counts the HTTP requests that this node led to a new version.
 	Canary func(context.Context, api.CanaryQuestion) (api.CanaryFigures, error)
 	Log    *zap.Logger
@@ -58,13 +59,13 @@ func (n *Node) Methods() map[string]session.Method {
 	return map[string]session.Method{
 		methodLogs: n.logs, methodPorts: n.portOwners, methodImage: n.image, methodUsage: n.usage, methodFollow: n.followUsage,
 		methodAccess: n.access, methodCanary: n.canary, methodDisk: n.disk, methodHistory: n.usageHistory,
-		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob, methodFileSystem: n.fileSystem,
+		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob, methodFileSystem: n.fileSystem, methodContext: n.contextUse,
 	}
 }
 
 // StreamMethods returns the methods with input.
 func (n *Node) StreamMethods() map[string]session.StreamMethod {
-	return map[string]session.StreamMethod{methodExec: n.exec}
+	return map[string]session.StreamMethod{methodExec: n.exec, methodBuild: n.build}
 }
 
 type logsArgs struct {

@@ -1,0 +1,137 @@
+// Package buildapi has the operations of the API on builds: who may build, for which platforms, and on
+// which node. They store nothing; an image becomes part of the cluster with the service that runs it.
+package buildapi
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/store"
+	"shoal/internal/access"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/service"
+	"shoal/service/admission"
+	"shoal/service/specs"
+)
+
+// Allowed returns the check whether a caller may build for a service: if they may deploy it.
+func Allowed(s api.BuildSubject) control.AccessCheck {
+	return func(c *control.Control) error {
+		verb := access.Create
+		if existing(c.View(), s) != nil {
+			verb = access.Update
+		}
+		return c.May(verb, access.Services, s.Service, s.Stack)
+	}
+}
+
+// existing returns the service of a build; nil if its stack has none of this name.
+func existing(v *store.View, s api.BuildSubject) *api.Service {
+	if found, ok := v.Services.One(store.ByName, s.Service); ok && service.StackOf(v, found.Spec.Labels) == s.Stack {
+		return found
+	}
+	return nil
+}
+
+func validate(c *control.Control, s api.BuildSubject) error {
+	switch {
+	case len(s.Service) > control.MaxNameLen || !control.ServiceName.MatchString(s.Service):
+		return control.Invalid("service %q: a name has at most %d letters, digits, - and _, and begins and ends with a letter or digit", s.Service, control.MaxNameLen)
+	case s.Stack == "" || !strings.HasPrefix(s.Service, s.Stack+"_"):
+		return control.Invalid("service %s is not named after stack %q", s.Service, s.Stack)
+	case c.Builders == nil:
+		return control.Unsupported("builds are")
+	}
+	return nil
+}
+
+// Plan returns for which platforms a service has to be built, and what there is of its present image. It
+// fails if the build would be refused.
+func Plan(ctx context.Context, c *control.Control, q api.BuildQuestion) (plan api.BuildPlan, err error) {
+	if err := validate(c, q.BuildSubject); err != nil {
+		return plan, err
+	}
+	if err := c.May(access.Read, access.Services, q.Service, q.Stack); err != nil {
+		return plan, err
+	}
+	v := c.View()
+	nodes, err := buildersOf(v, q.Constraints)
+	if err != nil {
+		return plan, err
+	}
+	if plan.Platforms, plan.Skipped, err = platforms(nodes, q.Platforms); err != nil {
+		return plan, err
+	}
+	if s := existing(v, q.BuildSubject); s != nil && api.IsBuilt(specs.ImageOf(&s.Spec)) {
+		if r, ok := v.Revisions.Get(s.Revision); ok && c.Images != nil {
+			plan.IDs = r.Images.IDs
+			plan.Held = held(v, c.Images.NodeImages(ctx, specs.ImageOf(&s.Spec), plan.IDs), plan.Platforms)
+		}
+	}
+	return plan, nil
+}
+
+// held reports whether a node of each platform has one of the images that were asked for.
+func held(v *store.View, found []api.NodeImage, platforms []string) bool {
+	return !slices.ContainsFunc(platforms, func(platform string) bool {
+		return !slices.ContainsFunc(found, func(image api.NodeImage) bool {
+			n, ok := v.Nodes.Get(image.NodeID)
+			return ok && len(image.Held) > 0 && runs(n, platform)
+		})
+	})
+}
+
+// Start checks a request, and starts its build. It returns the name of the node, and the stream with all
+// frames after the request.
+func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node string, stream io.ReadWriteCloser, err error) {
+	if err := validate(c, r.BuildSubject); err != nil {
+		return "", nil, err
+	}
+	if err := Allowed(r.BuildSubject)(c); err != nil {
+		return "", nil, err
+	}
+	if len(r.Tag) != 12 || strings.Trim(r.Tag, "0123456789abcdef") != "" {
+		return "", nil, control.Invalid("tag %q: must be twelve hexadecimal digits", r.Tag)
+	}
+	v := c.View()
+	if err := admission.AdmitBuild(v, r.Stack, r.Image()); err != nil {
+		return "", nil, err
+	}
+	nodeID, err := choose(ctx, c, v, &r)
+	if err != nil {
+		return "", nil, err
+	}
+	node = control.NodeName(v, nodeID)
+	r.Logins = withClusterLogins(v, r.Logins)
+	if stream, err = c.Builders.Build(ctx, nodeID); err == nil {
+		stop := context.AfterFunc(ctx, func() { _ = stream.Close() })
+		defer stop()
+		if err = api.WriteFrameJSON(stream, api.FrameOptions, r); err != nil {
+			_ = stream.Close()
+		}
+	}
+	if err != nil {
+		return "", nil, errdefs.ErrUnavailable.WithMessage("start the build on node " + node + ": " + err.Error())
+	}
+	return node, stream, nil
+}
+
+// withClusterLogins returns the credentials for the registries that a build names: the client's, or else
+// the cluster's, with which every service may pull, too.
+func withClusterLogins(v *store.View, given map[string]string) map[string]string {
+	logins := map[string]string{}
+	for host, auth := range given {
+		if r, ok := v.Registries.One(store.ByName, host); ok && auth == "" {
+			auth = r.Auth
+		}
+		if auth != "" {
+			logins[host] = auth
+		}
+	}
+	return logins
+}

@@ -1,0 +1,130 @@
+package buildapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/service/scheduler"
+)
+
+// buildersOf returns the nodes that may build a service: those that may get its tasks, so that its
+// source and secrets go nowhere else. They need not be ready: a new leader does not know that yet.
+func buildersOf(v *store.View, constraints []string) ([]*api.Node, error) {
+	parsed, err := scheduler.ParseConstraints(constraints)
+	if err != nil {
+		return nil, control.Invalid("%v", err)
+	}
+	var nodes []*api.Node
+	why := "all nodes are paused or drained"
+	if len(constraints) > 0 {
+		why = "no active node meets the service's constraints: " + strings.Join(constraints, ", ")
+	}
+	for n := range v.Nodes.All() {
+		switch {
+		case n.Spec.Availability != swarm.NodeAvailabilityActive || !scheduler.Allow(parsed, n) || n.Description.Platform.OS == "":
+		case !slices.Contains(n.Features, api.FeatureBuilds):
+			why = "node " + control.NodeName(v, n.ID) + " runs an older version of shoal: upgrade it"
+		default:
+			nodes = append(nodes, n)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil, control.Invalid("no node can build: %s", why)
+	}
+	return nodes, nil
+}
+
+func platformOf(n *api.Node) string {
+	system, arch := api.SplitPlatform(n.Description.Platform.OS + "/" + n.Description.Platform.Architecture)
+	return system + "/" + arch
+}
+
+func runs(n *api.Node, platform string) bool {
+	system, arch := api.SplitPlatform(platform)
+	return platformOf(n) == system+"/"+arch
+}
+
+func ready(n *api.Node) bool { return n.Status.State == swarm.NodeStateReady && !n.NoEngine }
+
+// platforms returns those to build for. Nothing is emulated: an image for a platform that no node has could
+// not run either. One whose nodes are all down is left out, if there are others.
+func platforms(nodes []*api.Node, wanted []string) (build, skipped []string, err error) {
+	if up := slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { return n.Status.State == swarm.NodeStateDown }); len(up) > 0 {
+		nodes = up
+	}
+	var have []string
+	for _, n := range nodes {
+		have = append(have, platformOf(n))
+	}
+	slices.Sort(have)
+	if have = slices.Compact(have); len(wanted) == 0 {
+		return have, nil, nil
+	}
+	for _, platform := range wanted {
+		i := slices.IndexFunc(nodes, func(n *api.Node) bool { return runs(n, platform) })
+		switch {
+		case i < 0:
+			skipped = append(skipped, platform)
+		case !slices.ContainsFunc(build, func(other string) bool { return runs(nodes[i], other) }): // nodes do not tell their variant
+			build = append(build, platform)
+		}
+	}
+	if len(build) == 0 {
+		return nil, nil, control.Invalid("no node for this service has platform %s: they have %s", strings.Join(wanted, " or "), strings.Join(have, ", "))
+	}
+	return build, skipped, nil
+}
+
+// choose returns the node for a build.
+func choose(ctx context.Context, c *control.Control, v *store.View, r *api.BuildRequest) (nodeID string, err error) {
+	nodes, err := buildersOf(v, r.Constraints)
+	if err != nil {
+		return "", err
+	}
+	if nodes = slices.DeleteFunc(nodes, func(n *api.Node) bool { return !runs(n, r.Platform) }); len(nodes) == 0 {
+		return "", control.Invalid("no node for this service has platform %q", r.Platform)
+	}
+	var ids []string
+	for _, n := range nodes {
+		if ready(n) {
+			ids = append(ids, n.ID)
+		}
+	}
+	var uses map[string]time.Time
+	if len(ids) > 0 {
+		uses = c.Builders.ContextUses(ctx, r.Stack, r.Context, ids)
+	}
+	if n := best(nodes, uses); n != nil {
+		return n.ID, nil
+	}
+	return "", errdefs.ErrUnavailable.WithMessage("no node for this service with platform " + r.Platform + " answers")
+}
+
+// best returns one of the nodes that answered: the one that built from the context last, which has its files
+// and layers; else a worker, as managers must keep up with raft; else the largest.
+func best(nodes []*api.Node, uses map[string]time.Time) *api.Node {
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { _, answered := uses[n.ID]; return !answered })
+	if len(nodes) == 0 {
+		return nil
+	}
+	worker := func(n *api.Node) int {
+		if n.Role == swarm.NodeRoleManager {
+			return 0
+		}
+		return 1
+	}
+	return slices.MaxFunc(nodes, func(a, b *api.Node) int {
+		x, y := a.Description.Resources, b.Description.Resources
+		return cmp.Or(uses[a.ID].Compare(uses[b.ID]), cmp.Compare(worker(a), worker(b)),
+			cmp.Compare(x.NanoCPUs, y.NanoCPUs), cmp.Compare(x.MemoryBytes, y.MemoryBytes), cmp.Compare(a.ID, b.ID))
+	})
+}

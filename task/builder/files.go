@@ -1,0 +1,188 @@
+package builder
+
+import (
+	"archive/tar"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/tonistiigi/fsutil"
+	"github.com/tonistiigi/fsutil/types"
+
+	"shoal/internal/api"
+)
+
+// timesName is the file in a context's directory that has a stamp for each path.
+const timesName = "times.json"
+
+// stamp is when a path got its content.
+type stamp struct {
+	Hash string
+	Time int64 // Unix nanoseconds
+}
+
+// Files is a tree of files for an engine to read. It implements fsutil.FS.
+type Files struct {
+	// Key is the same for later versions of the same context.
+	Key string
+
+	list    []api.BuildFile
+	times   map[string]stamp // by path
+	content func(api.BuildFile) (io.ReadCloser, error)
+	damaged atomic.Bool
+}
+
+// newFiles returns a context whose contents are in a directory. A file's time is when its content last
+// changed here, as in a working copy: BuildKit compares sizes and times, as do make and the caches of browsers.
+func newFiles(key, dir string, list []api.BuildFile, now time.Time) (*Files, error) {
+	var before map[string]stamp
+	if raw, err := os.ReadFile(filepath.Join(dir, timesName)); err != nil || json.Unmarshal(raw, &before) != nil {
+		before = nil // then all files are new
+	}
+	f := &Files{Key: key, list: list, times: make(map[string]stamp, len(list))}
+	f.content = func(file api.BuildFile) (io.ReadCloser, error) { return f.open(dir, file) }
+	for _, file := range list {
+		s, ok := before[file.Path]
+		if !ok || s.Hash != file.Hash {
+			s = stamp{file.Hash, now.UnixNano()}
+		}
+		f.times[file.Path] = s
+	}
+	raw, err := json.Marshal(f.times)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, timesName), raw, 0o600)
+	}
+	return f, errors.Join(err, os.Chtimes(dir, now, now))
+}
+
+// Texts returns files with these contents, by name, that are new at this time.
+func Texts(texts map[string]string, now time.Time) *Files {
+	f := &Files{times: map[string]stamp{}}
+	f.content = func(file api.BuildFile) (io.ReadCloser, error) {
+		return io.NopCloser(strings.NewReader(texts[file.Path])), nil
+	}
+	for name, text := range texts {
+		f.list, f.times[name] = append(f.list, api.BuildFile{Path: name, Mode: 0o644, Size: int64(len(text))}), stamp{Time: now.UnixNano()}
+	}
+	slices.SortFunc(f.list, func(a, b api.BuildFile) int { return fsutil.ComparePath(a.Path, b.Path) })
+	return f
+}
+
+func (f *Files) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(f.list, name, func(file api.BuildFile, name string) int { return fsutil.ComparePath(file.Path, name) })
+}
+
+// Walk calls fn for target and all below it, as fs.WalkDir does; but not for the root itself.
+func (f *Files) Walk(ctx context.Context, target string, fn fs.WalkDirFunc) error {
+	target = path.Clean("/" + target)[1:]
+	first, found := f.find(target)
+	if !found && target != "" {
+		return nil
+	}
+	skipped := ""
+	for _, file := range f.list[first:] {
+		if target != "" && file.Path != target && !strings.HasPrefix(file.Path, target+"/") || ctx.Err() != nil {
+			break
+		}
+		if skipped != "" && strings.HasPrefix(file.Path, skipped) {
+			continue
+		}
+		stat := &types.Stat{Path: file.Path, Mode: uint32(file.Mode), Size: file.Size, Linkname: file.Link, ModTime: f.times[file.Path].Time}
+		switch err := fn(file.Path, &fsutil.DirEntryInfo{Stat: stat}, nil); {
+		case err == nil:
+		case !errors.Is(err, fs.SkipDir):
+			return err
+		case file.Mode.IsDir():
+			skipped = file.Path + "/"
+		case path.Dir(file.Path) == ".":
+			return nil
+		default:
+			skipped = path.Dir(file.Path) + "/"
+		}
+	}
+	return ctx.Err()
+}
+
+// Open returns the content of a file.
+func (f *Files) Open(name string) (io.ReadCloser, error) {
+	i, found := f.find(name)
+	switch {
+	case !found:
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+	case f.list[i].Size == 0:
+		return io.NopCloser(strings.NewReader("")), nil
+	}
+	return f.content(f.list[i])
+}
+
+func (f *Files) open(dir string, file api.BuildFile) (io.ReadCloser, error) {
+	content, err := os.Open(filepath.Join(dir, file.Hash))
+	if err != nil {
+		f.damaged.Store(true)
+		return nil, err
+	}
+	return &verified{file: content, want: file, sum: sha256.New(), damaged: &f.damaged}, nil
+}
+
+// verified fails at the end of a content that does not have its hash, as after a power failure, and
+// removes it.
+type verified struct {
+	file    *os.File
+	want    api.BuildFile
+	sum     hash.Hash
+	damaged *atomic.Bool
+}
+
+func (v *verified) Read(p []byte) (int, error) {
+	n, err := v.file.Read(p)
+	v.sum.Write(p[:n])
+	if err == io.EOF && hex.EncodeToString(v.sum.Sum(nil)) != v.want.Hash {
+		v.damaged.Store(true)
+		err = errors.Join(fmt.Errorf("%s is damaged", v.want.Path), os.Remove(v.file.Name()))
+	}
+	return n, err
+}
+
+func (v *verified) Close() error { return v.file.Close() }
+
+// WriteArchive adds the files to an archive, but for those that other has, too. other may be nil.
+func (f *Files) WriteArchive(w *tar.Writer, other *Files) error {
+	for _, file := range f.list {
+		if other != nil {
+			if _, replaced := other.find(file.Path); replaced {
+				continue
+			}
+		}
+		stat := &types.Stat{Path: file.Path, Mode: uint32(file.Mode), Size: file.Size, ModTime: f.times[file.Path].Time}
+		header, err := tar.FileInfoHeader(&fsutil.StatInfo{Stat: stat}, file.Link)
+		if err != nil {
+			return err
+		}
+		header.Name = file.Path
+		if err := w.WriteHeader(header); err != nil {
+			return err
+		}
+		content, err := f.Open(file.Path)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(w, content)
+		if err = errors.Join(err, content.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

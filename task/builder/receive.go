@@ -1,0 +1,202 @@
+package builder
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+	"github.com/klauspost/compress/gzip"
+	"github.com/tonistiigi/fsutil"
+
+	"shoal/internal/api"
+)
+
+const (
+	// partName is the file with a content that is not verified yet.
+	partName = "part"
+	// maxListBytes bounds the memory for a list of files, whose names may be long.
+	maxListBytes = 128 << 20
+	// spareBytes must stay free on the disk, for the node's state and its tasks.
+	spareBytes = 256 << 20
+	// roomyBytes can be added without looking at the size of all other contexts. Run does that later.
+	roomyBytes = 1 << 20
+	// wantedPerFrame indexes fit into a frame.
+	wantedPerFrame = 50_000
+)
+
+// receive reads the list of a context's files, and asks for the contents that this node lacks. The
+// caller holds the context.
+func (c *cache) receive(key string, compressed io.Reader, out *output) (*Files, error) {
+	in, err := gzip.NewReader(compressed)
+	if err != nil {
+		return nil, interrupted(err)
+	}
+	list, err := readList(in)
+	if err != nil {
+		return nil, err
+	}
+	dir, has := filepath.Join(c.dir, key), c.contents(key)
+	wanted, bytes, stale := compare(list, has)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	for _, name := range stale {
+		if err := os.Remove(filepath.Join(dir, name)); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.makeRoom(bytes); err != nil {
+		return nil, err
+	}
+	for some := range slices.Chunk(wanted, wantedPerFrame) {
+		if err := out.json(api.FrameWanted, some); err != nil {
+			return nil, interrupted(err)
+		}
+	}
+	if err := out.frame(api.FrameEOF, nil); err != nil {
+		return nil, interrupted(err)
+	}
+	data := &frameData{from: in}
+	for _, i := range wanted {
+		if err := store(dir, list[i], data); err != nil {
+			return nil, err
+		}
+	}
+	return newFiles(key, dir, list, time.Now())
+}
+
+func readList(in io.Reader) (list []api.BuildFile, err error) {
+	for size := 0; ; {
+		kind, payload, err := api.ReadFrame(in)
+		if err != nil {
+			return nil, interrupted(err)
+		}
+		if kind == api.FrameEOF {
+			return list, validate(list)
+		}
+		var some []api.BuildFile
+		if err := json.Unmarshal(payload, &some); err != nil {
+			return nil, fmt.Errorf("read the list of files: %w", err)
+		}
+		if list, size = append(list, some...), size+len(payload); len(list) > api.MaxContextFiles || size > maxListBytes {
+			return nil, fmt.Errorf("the context has too many files: at most %d", api.MaxContextFiles)
+		}
+	}
+}
+
+// validate returns an error unless a list is a tree in the order of a walk, within the limits.
+func validate(list []api.BuildFile) error {
+	dirs, sizes := map[string]bool{".": true}, map[string]int64{}
+	var total int64
+	for i, f := range list {
+		kind := f.Mode &^ (fs.ModePerm | fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky)
+		size, seen := sizes[f.Hash]
+		why := ""
+		switch {
+		case !fs.ValidPath(f.Path) || f.Path == "." || strings.Contains(f.Path, "\x00"):
+			why = "is no path within it"
+		case !dirs[path.Dir(f.Path)] || i > 0 && fsutil.ComparePath(list[i-1].Path, f.Path) >= 0:
+			why = "is out of order, or in no directory"
+		case kind != 0 && kind != fs.ModeDir && kind != fs.ModeSymlink || (kind == fs.ModeSymlink) != (f.Link != ""):
+			why = "is neither file, directory nor link"
+		case kind != 0 && (f.Hash != "" || f.Size != 0):
+			why = "cannot have a content"
+		case kind == 0 && (len(f.Hash) != 2*sha256.Size || strings.Trim(f.Hash, "0123456789abcdef") != ""):
+			why = "has no SHA-256"
+		case f.Size < 0 || seen && size != f.Size:
+			why = "has a wrong size"
+		case f.Size > api.MaxContextBytes-total:
+			why = "makes it larger than " + units.BytesSize(api.MaxContextBytes)
+		}
+		if why != "" {
+			return fmt.Errorf("%q of the context %s", f.Path, why)
+		}
+		if total, sizes[f.Hash] = total+f.Size, f.Size; kind == fs.ModeDir {
+			dirs[f.Path] = true
+		}
+	}
+	return nil
+}
+
+// compare returns the indexes of files whose contents are missing, each content once, their size, and
+// the names in the directory that no file needs.
+func compare(list []api.BuildFile, has map[string]int64) (wanted []int, bytes int64, stale []string) {
+	needed := map[string]bool{timesName: true}
+	for i, f := range list {
+		if f.Size == 0 || needed[f.Hash] {
+			continue
+		}
+		if needed[f.Hash] = true; has[f.Hash] != f.Size {
+			wanted, bytes = append(wanted, i), bytes+f.Size
+		}
+	}
+	for name := range has {
+		if !needed[name] {
+			stale = append(stale, name)
+		}
+	}
+	return wanted, bytes, stale
+}
+
+// makeRoom returns an error if the disk cannot take more bytes. The engine copies them once to build,
+// and once more into the image.
+func (c *cache) makeRoom(more int64) error {
+	if more > roomyBytes {
+		c.trim(more, time.Now())
+	}
+	disk, err := c.disk(c.dir)
+	if err != nil {
+		return err
+	}
+	if need := uint64(3*more + spareBytes); disk.Free < need {
+		return fmt.Errorf("its disk has %s free, and %s of new files need %s: free some, or leave files out with .dockerignore",
+			units.BytesSize(float64(disk.Free)), units.BytesSize(float64(more)), units.BytesSize(float64(need)))
+	}
+	return nil
+}
+
+// store writes one content. It is not synced: Files verifies it again when the engine reads it.
+func store(dir string, f api.BuildFile, data io.Reader) error {
+	part, err := os.OpenFile(filepath.Join(dir, partName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	sum := sha256.New()
+	_, err = io.CopyN(io.MultiWriter(part, sum), data, f.Size)
+	if err = errors.Join(err, part.Close()); err == nil && hex.EncodeToString(sum.Sum(nil)) != f.Hash {
+		err = fmt.Errorf("%s changed while it was sent: deploy again", f.Path)
+	}
+	if err != nil {
+		_ = os.Remove(part.Name()) // else the next build does
+		return err
+	}
+	return os.Rename(part.Name(), filepath.Join(dir, f.Hash))
+}
+
+// frameData reads the payloads of frames as one stream.
+type frameData struct {
+	from io.Reader
+	rest []byte
+}
+
+func (d *frameData) Read(p []byte) (n int, err error) {
+	for len(d.rest) == 0 {
+		if _, d.rest, err = api.ReadFrame(d.from); err != nil {
+			return 0, interrupted(err)
+		}
+	}
+	n = copy(p, d.rest)
+	d.rest = d.rest[n:]
+	return n, nil
+}
