@@ -19,9 +19,9 @@ import (
 // service converts one service. It sorts lists whose order has no meaning: another order would replace the tasks.
 func (c converter) service(key string, s types.ServiceConfig) (Service, error) {
 	path := "services." + key
-	out := Service{Key: key}
+	out := Service{Key: key, Build: c.build(key, s)}
 	var wrong []error
-	if s.Image == "" {
+	if s.Image == "" && out.Build == nil {
 		wrong = append(wrong, c.checker.errorAt(path, "there is no image to run"))
 	}
 	env, err := c.serviceEnv(key, s)

@@ -57,6 +57,7 @@ func (c converter) place(out *Stack) {
 	note := func(object, path string) { out.places[object] = c.checker.at(path) }
 	for key := range c.model.Services {
 		note("service "+scope(c.stack, key), "services."+key)
+		note("build "+scope(c.stack, key), "services."+key+".build")
 	}
 	for key := range c.model.Networks {
 		note("network "+c.networkName(key), "networks."+key)
@@ -81,6 +82,8 @@ type Service struct {
 	Spec swarm.ServiceSpec
 	// After lists the conditions for creating or updating this service.
 	After []Dependency
+	// Build is nil if the service has no build section.
+	Build *Build `json:"-"`
 }
 
 // Condition is the state that a service must reach before those that depend on it are applied.
@@ -155,6 +158,7 @@ func (p *Project) Stack(name string) (*Stack, error) {
 	var noSecrets, noConfigs error
 	out.Networks, out.External = c.networks(used)
 	out.Secrets, noSecrets = c.secrets()
+	out.Secrets = c.withoutBuildSecrets(out.Secrets)
 	out.Configs, noConfigs = c.configs()
 	if err := errors.Join(append(wrong, circle, noSecrets, noConfigs)...); err != nil {
 		return nil, err

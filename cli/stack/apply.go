@@ -28,7 +28,7 @@ func (d *deployment) apply(ctx context.Context, svc compose.Service) (applied, e
 	spec := svc.Spec
 	image := spec.TaskTemplate.ContainerSpec.Image
 	var auth string
-	if d.auth {
+	if d.auth && !api.IsBuilt(image) {
 		var err error
 		if auth, err = registry.Auth(ctx, image); err != nil {
 			return applied{}, err
@@ -38,7 +38,7 @@ func (d *deployment) apply(ctx context.Context, svc compose.Service) (applied, e
 	if !exists {
 		fmt.Fprintln(d.Out, "Creating service", spec.Name)
 		var unpinned []string
-		if d.resolve != "never" {
+		if d.resolve != "never" && !api.IsBuilt(image) {
 			unpinned = service.PinImage(ctx, d.CLI, &spec.TaskTemplate, auth)
 		}
 		made, err := d.Client.ServiceCreate(ctx, spec, swarm.ServiceCreateOptions{EncodedRegistryAuth: auth})
@@ -91,6 +91,10 @@ func (d *deployment) apply(ctx context.Context, svc compose.Service) (applied, e
 // image pins the image of an existing service. If the file still names the same image and the registry does not answer,
 // the current digest stays: an unreachable registry must never cause tasks to be replaced.
 func (d *deployment) image(ctx context.Context, spec *swarm.ServiceSpec, had swarm.ServiceSpec, auth string) (warnings []string) {
+	if api.IsBuilt(spec.TaskTemplate.ContainerSpec.Image) { // no registry has it, and its tag never moves
+		keepImage(spec, had)
+		return nil
+	}
 	if followed, kept := api.KeepFollowed(*spec, had); kept {
 		keepImage(spec, had)
 		image, _, _ := strings.Cut(followed.TaskTemplate.ContainerSpec.Image, "@")

@@ -22,6 +22,7 @@ import (
 
 func planFlags() flags.Set {
 	return fileFlags(
+		buildAllFlag(),
 		flags.Text("format", "", format.InspectUsage),
 		flags.Bool("prune", "", "Plan to remove services that are no longer referenced"),
 		flags.Var("resolve-image", "", "string", `Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`, resolveMode).WithDefault(`"always"`),
@@ -95,6 +96,10 @@ func newPlan(ctx context.Context, cli *command.CLI, stack *compose.Stack, in com
 	for _, service := range has.services {
 		d.had[service.Spec.Name] = service
 	}
+	builds, err := d.planBuilds(ctx, in)
+	if err != nil {
+		return p, err
+	}
 	if err := d.check(ctx); err != nil {
 		return p, err
 	}
@@ -107,7 +112,13 @@ func newPlan(ctx context.Context, cli *command.CLI, stack *compose.Stack, in com
 		return p, err
 	}
 	p.configs(stack, has)
-	return p, planServices(ctx, &p, d, has, secrets, configs, in.Bool("prune"))
+	err = planServices(ctx, &p, d, has, secrets, configs, in.Bool("prune"))
+	for i, c := range p.Changes {
+		if note := builds[c.Name]; note != "" && c.Kind == "service" {
+			p.Changes[i].Notes = append(c.Notes, note)
+		}
+	}
+	return p, err
 }
 
 func (p *Plan) add(kind, name, action string, notes ...string) {
@@ -212,7 +223,7 @@ func planServices(ctx context.Context, p *Plan, d *deployment, has parts, secret
 				}
 				c.Differences = append(c.Differences, diff.String())
 			}
-		case d.resolve != "never":
+		case d.resolve != "never" && !api.IsBuilt(spec.TaskTemplate.ContainerSpec.Image):
 			c.Notes = service.PinImage(ctx, d.CLI, &spec.TaskTemplate, "")
 		}
 		if len(missing) > 0 {
