@@ -25,6 +25,7 @@ import (
 	"github.com/tonistiigi/fsutil"
 	"golang.org/x/sync/errgroup"
 
+	"shoal/cli/format"
 	"shoal/internal/api"
 )
 
@@ -167,8 +168,8 @@ func (c *Context) Largest() string {
 	var list []string
 	for _, name := range names[:min(3, len(names))] {
 		size := units.BytesSize(float64(parts[name].bytes))
-		if n := parts[name].files; n > 1 {
-			size += fmt.Sprintf(" in %d files", n-1)
+		if n := parts[name].files; n > 1 { // a directory
+			size += fmt.Sprintf(" in %d %s", n-1, format.Plural(int(n-1), "file"))
 		}
 		list = append(list, name+" ("+size+")")
 	}

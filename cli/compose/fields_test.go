@@ -63,6 +63,9 @@ func fieldsFile(t *testing.T, name string, kind Support) (*yaml.Node, []occurren
 	table := newTable(Fields)
 	found := slices.DeleteFunc(occurrences(&doc, "", "", table), func(o occurrence) bool { return o.field.Support != kind })
 	for _, f := range Fields {
+		if kind == Refused && inBuild(f.Path) {
+			continue // only for services that are built: see TestRefusedFieldsOfBuilds
+		}
 		if f.Support == kind && !slices.ContainsFunc(found, func(o occurrence) bool { return o.field == f }) {
 			t.Errorf("%s has no %s", name, f.Path)
 		}

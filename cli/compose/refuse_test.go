@@ -161,7 +161,7 @@ func bomb() string {
 func TestWarned(t *testing.T) {
 	const web = "services:\n  web:\n    image: x\n    "
 	for name, test := range map[string]struct{ file, want string }{
-		"ignored":                {web + "build: .", "<stdin>:4: services.web.build is ignored: images are built before they are deployed, for example with \"docker compose build\""},
+		"ignored":                {web + "expose: [80]", "<stdin>:4: services.web.expose is ignored: unnecessary: services on the same network reach each other on every port"},
 		"restart":                {web + "restart: 'no'", "<stdin>:4: services.web.restart is ignored: use deploy.restart_policy.condition none"},
 		"selinux":                {web + "volumes: ['/a:/a:z']", "<stdin>:4: services.web.volumes[0]: z is ignored: label the directory on the nodes"},
 		"variable":               {web + "command: $NOWHERE", "the variable NOWHERE is not set: it is replaced by nothing"},

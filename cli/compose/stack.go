@@ -26,7 +26,7 @@ const (
 type Stack struct {
 	Name string
 	// Source says where the files are from, if not from the user's disk: a commit, or an artifact in a registry.
-	Source   string
+	Source   string `json:",omitempty"`
 	Networks []Network
 	// External are networks that must already exist.
 	External []string
@@ -83,7 +83,7 @@ type Service struct {
 	// After lists the conditions for creating or updating this service.
 	After []Dependency
 	// Build is nil if the service has no build section.
-	Build *Build `json:"-"`
+	Build *Build `json:",omitempty"`
 }
 
 // Condition is the state that a service must reach before those that depend on it are applied.

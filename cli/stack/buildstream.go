@@ -162,6 +162,7 @@ func (a *buildAttempt) run(ctx context.Context, first []byte) (id string, err er
 	wanted, sent, done := make(chan []int, 1), make(chan int64, 1), make(chan struct{})
 	go func() {
 		defer close(done)
+		defer to.Close() // a manager that still reads the request does not pass on that the leader is lost
 		// If the connection is closed, the answer says why.
 		if err := a.upload(ctx, to, wanted, sent); err != nil && !errors.Is(err, io.ErrClosedPipe) {
 			cancel(err)

@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/notify"
 	"shoal/service/scheduler"
 )
 
@@ -99,14 +100,28 @@ func choose(ctx context.Context, c *control.Control, v *store.View, r *api.Build
 			ids = append(ids, n.ID)
 		}
 	}
-	var uses map[string]time.Time
-	if len(ids) > 0 {
-		uses = c.Builders.ContextUses(ctx, r.Stack, r.Context, ids)
-	}
-	if n := best(nodes, uses); n != nil {
+	if n := best(nodes, contextUses(ctx, c, r, ids)); n != nil {
 		return n.ID, nil
 	}
 	return "", errdefs.ErrUnavailable.WithMessage("no node for this service with platform " + r.Platform + " answers")
+}
+
+// reconnectTime is how long nodes take to find a new leader.
+const reconnectTime = 3 * time.Second
+
+// contextUses asks nodes when they last built from a context. As long as none has, it waits for those that do
+// not answer: after a change of leader, the one with all the files may still be connecting.
+func contextUses(ctx context.Context, c *control.Control, r *api.BuildRequest, nodeIDs []string) (uses map[string]time.Time) {
+	if len(nodeIDs) == 0 {
+		return nil
+	}
+	waiting, cancel := context.WithTimeout(ctx, reconnectTime)
+	defer cancel()
+	notify.Until(waiting, reconnectTime/6, func() bool {
+		uses = c.Builders.ContextUses(ctx, r.Stack, r.Context, nodeIDs)
+		return len(uses) == len(nodeIDs) || slices.ContainsFunc(nodeIDs, func(id string) bool { return !uses[id].IsZero() })
+	})
+	return uses
 }
 
 // best returns one of the nodes that answered: the one that built from the context last, which has its files

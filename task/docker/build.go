@@ -69,6 +69,14 @@ func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Write
 	return runBuild(ctx, c, nil, options, progress)
 }
 
+// CanBuild returns an error if the engine does not answer.
+func (e *Executor) CanBuild(ctx context.Context) error {
+	return e.do(ctx, func(c *client.Client) error {
+		_, err := c.Ping(ctx)
+		return err
+	})
+}
+
 func engineLost(err error) error {
 	return errdefs.ErrUnavailable.WithMessage("the engine does not answer: " + oneLine(err.Error()))
 }

@@ -26,9 +26,13 @@ func (n *Nodes) ContextUses(ctx context.Context, stack, context string, nodeIDs 
 	return askAll[time.Time](ctx, n, methodContext, contextArgs{stack, context}, nodeIDs...)
 }
 
-func (n *Node) contextUse(_ context.Context, args json.RawMessage, w io.Writer) error {
+// contextUse fails without an engine, which the leader may not know yet: another node then builds.
+func (n *Node) contextUse(ctx context.Context, args json.RawMessage, w io.Writer) error {
 	var a contextArgs
 	if err := json.Unmarshal(args, &a); err != nil {
+		return err
+	}
+	if err := n.Engine.CanBuild(ctx); err != nil {
 		return err
 	}
 	return json.NewEncoder(w).Encode(n.Builder.LastUsed(a.Stack, a.Context))

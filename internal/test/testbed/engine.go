@@ -31,12 +31,14 @@ func (h *Host) EngineSocket() string { return h.file("run/docker.sock") }
 func (h *Host) cgroup() string { return filepath.Join("/shoal-testbed", h.bed.Name(), h.Name) }
 
 func (h *Host) engineConfig() string {
+	// The BuildKit of engine 20.10 knows registries without TLS only by their addresses, not by a subnet.
+	registry := fmt.Sprintf("http://%s:%d", h.bed.client.IP, registryPort)
 	raw, err := json.MarshalIndent(map[string]any{
 		"live-restore":  false,
 		"cgroup-parent": h.cgroup(),
 		// systemd, if present, does not know this host's processes.
 		"exec-opts":           []string{"native.cgroupdriver=cgroupfs"},
-		"insecure-registries": []string{h.bed.state.Subnet.String()},
+		"insecure-registries": []string{h.bed.state.Subnet.String(), registry},
 		"debug":               true,
 	}, "", "  ")
 	if err != nil {

@@ -154,6 +154,23 @@ services:
   optional:
     image: optional:1
     profiles: [sometimes]
+  built:
+    build:
+      args: [GIVEN]
+      context: sub
+      dockerfile: Otherfile
+      extra_hosts: ["db:10.0.0.1"]
+      labels: {of: image}
+      network: none
+      no_cache: true
+      platforms: [linux/arm64]
+      pull: true
+      secrets: [{source: key, target: id}]
+      shm_size: 1g
+      target: run
+    secrets: [key]
+  inline:
+    build: {dockerfile_inline: FROM scratch}
 
 networks:
   back:

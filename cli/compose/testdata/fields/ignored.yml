@@ -3,7 +3,6 @@ services:
   web:
     image: web:1
     attach: true
-    build: .
     cgroup: host
     cgroup_parent: parent
     cgroupns_mode: host

@@ -1,0 +1,37 @@
+package imagegc
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+)
+
+func TestBuiltImagesGoFromAnEmptyDisk(t *testing.T) {
+	const repo = api.BuildRegistry + "/shop/web:"
+	r := newRig(t)
+	r.state.ImageGC = 0
+	r.present = []Image{
+		{LocalImage: local("a", repo+"old")},
+		{LocalImage: local("b", repo+"rollback")},
+		{LocalImage: local("c", repo+"running"), InUse: true},
+		{LocalImage: local("d", repo+"named", "mine:1")},
+		{LocalImage: local("e", repo+"again")},
+		{LocalImage: local("f", "mine:2")},
+	}
+	r.needed = []string{repo + "rollback"}
+	begin := time.Now()
+	r.look(t.Context(), begin)
+	r.present[4].Tags = append(r.present[4].Tags, repo+"new") // a build has just given it again
+	r.look(t.Context(), begin.Add(builtGrace/2))
+	r.err = errors.New("no leader")
+	if r.look(t.Context(), begin.Add(builtGrace)); len(r.removed) > 0 {
+		t.Fatalf("removed too early, or without managers: %v", r.removed)
+	}
+	r.err = nil
+	if r.look(t.Context(), begin.Add(builtGrace+updateEvery)); !slices.Equal(r.removed, []string{repo + "old"}) {
+		t.Errorf("removed %v", r.removed)
+	}
+}
