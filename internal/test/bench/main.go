@@ -58,6 +58,7 @@ func experiments() []experiment {
 		{"start", start},
 		{"wake", wake},
 		{"images", images},
+		{"deploy", deploy},
 		{"idle", idle},
 		{"figures", figures},
 		{"mesh", mesh},
