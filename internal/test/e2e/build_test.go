@@ -3,6 +3,7 @@ package e2e
 import (
 	"bufio"
 	"context"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"maps"
@@ -54,7 +55,8 @@ func TestBuild(t *testing.T) {
 	if err := m.Push(t.Context(), testbed.WebV1, base, registry.AuthConfig{Username: "alice", Password: "one"}); err != nil {
 		t.Fatal(err)
 	}
-	pipe(t, m, "one", "registry", "login", "-u", "alice", "--password-stdin", address)
+	user := stack{dir: t.TempDir()}
+	user.write(t, "config.json", fmt.Sprintf(`{"auths": {%q: {"auth": %q}}}`, address, base64.StdEncoding.EncodeToString([]byte("alice:one"))))
 	s := stack{dir: t.TempDir(), m: m}
 	if err := os.Mkdir(filepath.Join(s.dir, "src"), 0o755); err != nil {
 		t.Fatal(err)
@@ -66,9 +68,11 @@ func TestBuild(t *testing.T) {
 		s.write(t, name, text)
 	}
 	token := strings.TrimSpace(testbed.Must(t, m.Shoal("token", "create", "--role", "deploy", "--stack", "shop", "ci")))
-	deploy := func(version, name string) testbed.Result {
-		return bed.Client().Run(t.Context(), m.ShoalBinary(), "-H", "tcp://"+m.IP.String(), "--token", token,
-			"stack", "deploy", "--env", "VERSION="+version, "-c", filepath.Join(s.dir, "stack.yml"), name)
+	deploy := func(version, name string, flags ...string) testbed.Result {
+		return bed.Client().Run(t.Context(), append([]string{
+			"env", "DOCKER_CONFIG=" + user.dir, m.ShoalBinary(), "-H", "tcp://" + m.IP.String(), "--token", token,
+			"stack", "deploy", "--env", "VERSION=" + version, "-c", filepath.Join(s.dir, "stack.yml"), name,
+		}, flags...)...)
 	}
 	serves := func(version string) {
 		t.Helper()
@@ -79,8 +83,10 @@ func TestBuild(t *testing.T) {
 		}
 	}
 
-	// The worker builds, and has to pull the base image with the cluster's login.
-	contains(t, testbed.Must(t, deploy("one", "shop")), "Building service shop_web on node "+bed.Host(1).Name)
+	// The worker builds, and has to pull the base image with a login: first the user's, then the cluster's.
+	refused(t, deploy("one", "shop"), "failed to build service shop_web")
+	contains(t, testbed.Must(t, deploy("one", "shop", "--with-registry-auth")), "Building service shop_web on node "+bed.Host(1).Name)
+	pipe(t, m, "one", "registry", "login", "-u", "alice", "--password-stdin", address)
 	serves("one")
 	first := ids(t, m, "shop_web")
 	refused(t, deploy("one", "blog"), "may not", "blog")
@@ -100,7 +106,7 @@ func TestBuild(t *testing.T) {
 	}
 
 	s.write(t, "src/check", "exit 0")
-	testbed.Must(t, deploy("two", "shop"))
+	testbed.Must(t, deploy("two", "shop", "--pull"))
 	serves("two")
 	testbed.Must(t, m.Shoal("service", "rollback", "shop_web"))
 	serves("one")
