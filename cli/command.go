@@ -46,6 +46,7 @@ func (s *invocation) commands() *cli.Command {
 			s.newCommand("shoal", node.DFCommand()),
 			s.newCommand("shoal", access.AuditCommand()),
 			s.commandGroup("notify", "Manage who is told when something is wrong", alert.Commands()),
+			s.newCommand("shoal", stack.FolderCommand()),
 			s.commandGroup("stack", "Manage Swarm stacks", stack.Commands()),
 			s.commandGroup("quota", "Manage what stacks may use", stack.QuotaCommands()),
 			s.commandGroup("network", "Manage networks", network.Commands()),

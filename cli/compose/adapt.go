@@ -98,7 +98,7 @@ func (a adapter) walk(n *yaml.Node, pattern string) {
 			}
 			quote(key)
 			path := a.table.step(pattern, key.Value)
-			if f, known := a.table.field[path]; a.pruned && known && f.Support != Honored || a.alone && slices.Contains(loaded, path) {
+			if f, known := a.table.field[path]; a.pruned && (known && f.Support != Honored || !known && pattern == "services.*.build") || a.alone && slices.Contains(loaded, path) {
 				continue
 			}
 			if path == "version" && follow(value).Kind == yaml.ScalarNode {

@@ -227,7 +227,7 @@ func (c *checker) entry(s *source, key, value *yaml.Node, path, pattern string) 
 		c.findings = append(c.findings, finding{pos: pos, path: p, support: Refused, note: unknown + c.suggest(q)})
 		return false
 	case field.Support != Honored:
-		if !idle(value) {
+		if !idle(value) && !asksForBuild(q, c.text(follow(value).Value)) {
 			c.findings = append(c.findings, finding{pos: pos, path: p, support: field.Support, note: field.Note})
 		}
 		return false
@@ -353,7 +353,7 @@ func (c *checker) judge(disabled func(service string) bool) (warnings []string, 
 	})
 	for _, f := range c.findings {
 		text := f.String()
-		if seen[text] || f.service() != "" && disabled(f.service()) {
+		if seen[text] || inBuild(f.path) || f.service() != "" && disabled(f.service()) {
 			continue
 		}
 		seen[text] = true

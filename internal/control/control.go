@@ -61,6 +61,7 @@ type Config struct {
 	Resolver     Resolver     // nil: nobody looks for the hosts of HTTP routes
 	Facts        ImageFacts   // nil: policies can check only names and specs
 	Volumes      VolumeNodes  // nil: no node answers about volumes
+	Builders     Builders     // nil: no node builds
 	// Transferred returns the bytes of the present phase of an operation with volumes; nil: unknown.
 	Transferred func(*api.VolumeOperation) uint64
 	Log         *zap.Logger
@@ -102,6 +103,7 @@ type core struct {
 	Facts        ImageFacts
 	Resolver     Resolver
 	Volumes      VolumeNodes
+	Builders     Builders
 	Transferred  func(*api.VolumeOperation) uint64
 
 	refused *audit.Collector // see Refused
@@ -111,7 +113,7 @@ type core struct {
 func New(c Config) *Control {
 	return &Control{core: &core{
 		Store: c.Store, Ports: c.Ports, Images: c.Images, Usage: c.Usage, Disks: c.Disks, Members: c.Members, Scaling: c.Autoscaling, Routes: route.NewCompiler(), claims: map[string]claims{}, Certificates: c.Certificates, Canaries: c.Canaries, refused: audit.NewCollector(), Resolver: c.Resolver, Facts: c.Facts,
-		Volumes: cmp.Or[VolumeNodes](c.Volumes, noVolumeNodes{}), Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
+		Volumes: cmp.Or[VolumeNodes](c.Volumes, noVolumeNodes{}), Builders: c.Builders, Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
 	}}
 }
 
