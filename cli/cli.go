@@ -114,6 +114,14 @@ func (s *invocation) run(ctx context.Context, args []string) error {
 				return err
 			}
 		}
+		if s.Visitor == nil && !ofThisMachine(cmd.HelpName) {
+			if s.Contexts, err = command.SeveralContexts(line.Flags); err != nil {
+				return err
+			}
+		}
+		if s.Contexts != nil && cmd.HelpName != "shoal top" {
+			return s.runForAll(ctx, cmd.HelpName, sorted, line.Args)
+		}
 		argv = append(argv, strings.Fields(cmd.HelpName)[1:]...)
 		argv = append(argv, sorted.Flags...)
 		argv = append(argv, "--")

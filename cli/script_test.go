@@ -36,6 +36,14 @@ func TestMain(m *testing.M) {
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			// expand replaces variables in files.
+			"expand": func(ts *testscript.TestScript, _ bool, files []string) {
+				for _, file := range files {
+					ts.Check(os.WriteFile(ts.MkAbs(file), []byte(os.Expand(ts.ReadFile(file), ts.Getenv)), 0o600))
+				}
+			},
+		},
 		Setup: func(env *testscript.Env) error {
 			// A socket's path is limited to 108 bytes, and the script's directory may be longer.
 			dir, err := os.MkdirTemp("", "shoal")

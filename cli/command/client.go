@@ -43,6 +43,8 @@ type CLI struct {
 	Visitor http.RoundTripper
 	// Checkout is set if a manager runs the command for a stack that follows a repository.
 	Checkout *Checkout
+	// Contexts are the logins that the command is for, if there are several and it asks each by itself.
+	Contexts []string
 	// headers are sent with every request; changes apply from the next one.
 	headers map[string]string
 	login   func() (*login.Login, error) // the login to use, with a token that works; nil for none
@@ -59,7 +61,7 @@ func New(ctx context.Context, b build.Info, in io.Reader, out, errs io.Writer) *
 // globalFlags are the flags before the command's name: which daemon to use, and as whom.
 func globalFlags() flags.Set {
 	return flags.Set{
-		flags.Text("context", "", "Use the cluster of this login (default from SHOAL_CONTEXT; see shoal login)"),
+		flags.Text("context", "", `Use the cluster of this login, of several as a,b, or of all as "*" (default from SHOAL_CONTEXT; see shoal login)`),
 		flags.Text("host", "H", "Daemon socket to connect to (default from SHOAL_HOST, then "+DefaultHost+")"),
 		flags.Text("tlscacert", "", "Trust certificates signed by this CA, over the network (default ca.pem in SHOAL_CERT_PATH)"),
 		flags.Text("tlscert", "", "Path to the client's certificate (default cert.pem in SHOAL_CERT_PATH)"),

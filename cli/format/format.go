@@ -72,6 +72,10 @@ type Table struct {
 
 // Write prints the table in the given format: "" or "table", "table TEMPLATE", "json", or a template.
 func (t Table) Write(w io.Writer, how string) error {
+	if c, ok := w.(*Collector); ok {
+		c.table, c.how = &t, how
+		return nil
+	}
 	how = strings.TrimSpace(how)
 	body, asTable := strings.CutPrefix(how, "table")
 	body = strings.TrimSpace(body)

@@ -93,15 +93,20 @@ func Read(name string) (*Login, error) {
 	return l, nil
 }
 
-// knownLogins lists the logins for error messages.
-func knownLogins() string {
-	var names []string
+// Names returns those of all logins, in order.
+func Names() (names []string) {
 	if dir, err := home(); err == nil {
 		files, _ := filepath.Glob(filepath.Join(dir, "*", loginFile)) // only bad patterns are errors
 		for _, f := range files {
 			names = append(names, filepath.Base(filepath.Dir(f)))
 		}
 	}
+	return names
+}
+
+// knownLogins lists the logins for error messages.
+func knownLogins() string {
+	names := Names()
 	if len(names) == 0 {
 		return "there are none; \"shoal login\" makes one"
 	}

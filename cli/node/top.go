@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -29,6 +30,8 @@ const (
 	// which there are no rates.
 	topEvery = 2 * time.Second
 	topFirst = time.Second
+	// topTimeout is how long one of several clusters may hold up the others.
+	topTimeout = 5 * time.Second
 )
 
 // TopCommand is "shoal top".
@@ -52,7 +55,7 @@ type topView struct {
 	*command.CLI
 	view          top.View
 	path          string
-	watch         *top.Watch
+	clusters      []*topCluster
 	order, format string
 	full          bool
 
@@ -76,7 +79,14 @@ func runTop(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if len(in.Args) > 0 {
 		t.path += "?" + url.Values{"service": in.Args}.Encode()
 	}
-	t.watch = top.NewWatch(t.view)
+	for _, name := range cli.Contexts {
+		c := &topCluster{CLI: cli.Of(ctx, name), name: name, watch: top.NewWatch(t.view)}
+		defer c.Close()
+		t.clusters = append(t.clusters, c)
+	}
+	if t.clusters == nil {
+		t.clusters = []*topCluster{{CLI: cli, watch: top.NewWatch(t.view)}}
+	}
 	if err := t.observe(ctx); err != nil {
 		return err
 	}
@@ -97,18 +107,58 @@ func runTop(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 }
 
-// observe asks for the figures.
+// topCluster is one of the clusters that are shown.
+type topCluster struct {
+	*command.CLI
+	name  string // of its login; "" if there is only one
+	watch *top.Watch
+
+	rows  []top.Row
+	notes []string
+	err   error
+}
+
+// observe asks for the figures. Of several clusters, one that does not answer is only a note, unless none does.
 func (t *topView) observe(ctx context.Context) error {
-	var u api.ClusterUsage
-	err := t.Ask(ctx, http.MethodGet, t.path, nil, &u)
-	if errdefs.IsNotFound(err) && strings.Contains(err.Error(), "page not found") {
-		return errors.New("the leader's version of shoal has no figures; upgrade it")
+	if c := t.clusters[0]; c.name == "" {
+		c.observe(ctx, t.path)
+		t.rows, t.notes = c.rows, c.notes
+		return c.err
 	}
-	if err != nil {
-		return err
+	ctx, cancel := context.WithTimeout(ctx, topTimeout)
+	defer cancel()
+	var asking sync.WaitGroup
+	for _, c := range t.clusters {
+		asking.Go(func() { c.observe(ctx, t.path) })
 	}
-	t.rows, t.notes = t.watch.Observe(u)
+	asking.Wait()
+	t.rows, t.notes = nil, nil
+	for _, c := range t.clusters {
+		if c.err != nil {
+			c.rows, c.notes = nil, []string{c.Explain(c.err)}
+		}
+		for _, r := range c.rows {
+			r.Name = c.name + "/" + r.Name
+			t.rows = append(t.rows, r)
+		}
+		for _, note := range c.notes {
+			t.notes = append(t.notes, c.name+": "+note)
+		}
+	}
+	if !slices.ContainsFunc(t.clusters, func(c *topCluster) bool { return c.err == nil }) {
+		return errors.New(strings.Join(t.notes, "\n"))
+	}
 	return nil
+}
+
+func (c *topCluster) observe(ctx context.Context, path string) {
+	var u api.ClusterUsage
+	switch c.err = c.Ask(ctx, http.MethodGet, path, nil, &u); {
+	case errdefs.IsNotFound(c.err) && strings.Contains(c.err.Error(), "page not found"):
+		c.err = errors.New("the leader's version of shoal has no figures; upgrade it")
+	case c.err == nil:
+		c.rows, c.notes = c.watch.Observe(u)
+	}
 }
 
 // print writes the rows as text. Nodes without figures are named on stderr, so that scripts can read the rest.
