@@ -105,7 +105,9 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 				}
 			}
 		case api.KindSecret, api.KindConfig:
-			s.all = s.all || d.Old != nil // as above
+			// As above. No node gets the managers' own configs, which change with each deployment of a stack.
+			old, existed := d.Old.(*api.File)
+			s.all = s.all || existed && !old.IsRelease()
 		default: // the cluster, registries
 			s.all = true
 		}

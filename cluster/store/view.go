@@ -18,7 +18,7 @@ const (
 	ByHost    = "host"    // services: ports published in host mode
 	ByIngress = "ingress" // networks: "true" for the ingress network
 	ByNetwork = "network" // tasks, container attachments: by attached network
-	ByStack   = "stack"   // services, releases
+	ByStack   = "stack"   // services
 	ByCanary  = "canary"  // services: by the name of the one that they are a new version of
 	ByVolume  = "volume"  // services: by the named volumes of their first slot, and by AnyVolume
 )
@@ -53,7 +53,6 @@ type View struct {
 	Audits    Table[*api.Audit]
 	Receivers Table[*api.Receiver]
 
-	Releases      Table[*api.Release]
 	StackPreviews Table[*api.StackPreview]
 	GitStacks     Table[*api.GitStack]
 	Hooks         Table[*api.Hook]
@@ -65,7 +64,7 @@ type View struct {
 }
 
 // tableCount is the number of tables.
-const tableCount = 25
+const tableCount = 24
 
 // Files returns the table of secrets or of configs.
 func (v *View) Files(kind api.Kind) *Table[*api.File] {
@@ -168,8 +167,6 @@ func newView() *View {
 			Index[*api.Verdict]{Name: ByName, Unique: true, Keys: func(v *api.Verdict) []string { return one(v.Digest) }}),
 		Receivers: newTable(api.KindReceiver,
 			Index[*api.Receiver]{Name: ByName, Unique: true, Keys: func(r *api.Receiver) []string { return one(r.Name) }}),
-		Releases: newTable(api.KindRelease,
-			Index[*api.Release]{Name: ByStack, Keys: func(r *api.Release) []string { return one(r.Stack) }}),
 		StackPreviews: newTable(api.KindStackPreview,
 			Index[*api.StackPreview]{Name: ByName, Unique: true, Keys: func(p *api.StackPreview) []string { return one(p.Stack) }}),
 		GitStacks: newTable(api.KindGitStack,
@@ -239,7 +236,7 @@ func (v *View) tables() [tableCount]**rows {
 		&v.Secrets.rows, &v.Configs.rows, &v.Chunks.rows, &v.Registries.rows, &v.ContainerAttachments.rows,
 		&v.Tokens.rows, &v.Roles.rows, &v.Quotas.rows, &v.Policies.rows, &v.Verdicts.rows,
 		&v.Audits.rows, &v.AuditBlocks.rows, &v.AuditDeliveries.rows, &v.Volumes.rows, &v.Receivers.rows,
-		&v.Releases.rows, &v.StackPreviews.rows, &v.GitStacks.rows, &v.Hooks.rows,
+		&v.StackPreviews.rows, &v.GitStacks.rows, &v.Hooks.rows,
 	}
 }
 

@@ -91,7 +91,23 @@ type Grant struct {
 	// LogOnly is set while the role is only tried out: refusals are recorded, not enforced.
 	LogOnly bool
 	any     []*Grant // replaces rules, stacks and privileges; see Any
+	// previews has the real stacks by the names of their previews; see WithPreviews.
+	previews map[string]string
 }
+
+// WithPreviews returns a grant that allows in previews what it allows in their real stacks. of has these by
+// the names of the previews.
+func (g *Grant) WithPreviews(of map[string]string) *Grant {
+	out := *g
+	out.previews, out.any = of, slices.Clone(g.any)
+	for i, one := range out.any {
+		out.any[i] = one.WithPreviews(of)
+	}
+	return &out
+}
+
+// KnowsPreview reports whether a stack was a preview when the grant was made.
+func (g *Grant) KnowsPreview(stack string) bool { return g != nil && g.previews[stack] != "" }
 
 // Any returns the grant of a caller who has several: each allows what it allows by itself.
 func Any(who string, grants []*Grant) *Grant {
@@ -132,6 +148,14 @@ func (g *Grant) May(v Verb, k Kind, stack string) bool {
 	if g != nil && g.any != nil {
 		return g.has(func(one *Grant) bool { return one.May(v, k, stack) })
 	}
+	if g.KnowsPreview(stack) && g.mayIn(v, k, g.previews[stack]) {
+		return true
+	}
+	return g.mayIn(v, k, stack)
+}
+
+// mayIn is May for one role, and for a stack by its own name.
+func (g *Grant) mayIn(v Verb, k Kind, stack string) bool {
 	return g == nil || slices.ContainsFunc(g.Rules, func(r api.Rule) bool {
 		return covers(r.Verbs, string(v)) && covers(r.Kinds, string(k)) && reaches(v, k, r.Stacks, stack) && reaches(v, k, g.Stacks, stack)
 	})

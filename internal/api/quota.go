@@ -30,6 +30,11 @@ func (l QuotaLimits) Any() bool {
 	return l.NanoCPUs > 0 || l.MemoryBytes > 0 || l.Tasks > 0 || len(l.Ports) > 0
 }
 
+// Equal reports whether two quotas allow the same.
+func (l QuotaLimits) Equal(o QuotaLimits) bool {
+	return l.NanoCPUs == o.NanoCPUs && l.MemoryBytes == o.MemoryBytes && l.Tasks == o.Tasks && slices.Equal(l.Ports, o.Ports)
+}
+
 // QuotaChange sets those limits that are not nil. Zero, and an empty list, remove one.
 type QuotaChange struct {
 	Stack       string

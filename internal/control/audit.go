@@ -140,6 +140,9 @@ func describe(v *store.View, was, is api.Object) (d description, ok bool) {
 		d.name, d.stack = o.Name, o.Labels[api.StackLabel]
 		d.Changes = diff(was, is, func(a, b *api.Volume) []string { return factChanges(volumeFacts(v, a), volumeFacts(v, b)) })
 		d.Changes = append(d.Changes, diff(was, is, func(a, b *api.Volume) []string { return specs.NameChanges("label ", a.Labels, b.Labels) })...)
+	case *api.StackPreview:
+		d.name, d.stack = o.Stack, o.Stack
+		d.Changes = diff(was, is, func(a, b *api.StackPreview) []string { return factChanges(previewFacts(a), previewFacts(b)) })
 	case *api.Receiver:
 		d.name = o.Name
 	case *api.Registry:
@@ -197,6 +200,9 @@ func (d description) file(v *store.View, was, is api.Object) (description, bool)
 		_, replaced := v.Files(now.Of).One(store.ByName, now.Spec.Name)
 		d.action = "remove"
 		return d, !old.Retired && !replaced
+	case old.Retired:
+		d.Changes = []string{fmt.Sprintf("back to version %d", now.Number)}
+		return d, true
 	}
 	d.Changes = specs.NameChanges("label ", old.Spec.Labels, now.Spec.Labels)
 	return d, len(d.Changes) > 0

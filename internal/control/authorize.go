@@ -38,7 +38,7 @@ func (c *Control) authorizeChange(tx *store.Tx, was, is api.Object) error {
 	case is == nil:
 		verb = access.Remove
 	}
-	if c.onlyNewData(&tx.View, was, is) {
+	if c.onlyNewData(&tx.View, was, is) || c.beginsPreview(&tx.View, is) {
 		return nil
 	}
 	for i, o := range []api.Object{was, is} { // an object may not move to another stack, or out of one
@@ -74,7 +74,7 @@ func (c *Control) authorizeChange(tx *store.Tx, was, is api.Object) error {
 		return c.authorizeNetwork(&tx.View, is)
 	case *api.Service:
 		old, _ := was.(*api.Service)
-		for _, check := range []func(v *store.View, old, s *api.Service) error{c.authorizeSharedNames, c.authorizeWebPorts, c.authorizeSpec, c.authorizeRoutes} {
+		for _, check := range []func(v *store.View, old, s *api.Service) error{c.authorizePreview, c.authorizeSharedNames, c.authorizeWebPorts, c.authorizeSpec, c.authorizeRoutes} {
 			if err := check(&tx.View, old, is); err != nil {
 				return err
 			}

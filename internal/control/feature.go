@@ -43,6 +43,30 @@ func Without(v *store.View, f api.Feature) *api.Node {
 	return nil
 }
 
+// ManagerWithout is like Without, for what only managers have to know. It includes nodes that are being promoted.
+func ManagerWithout(v *store.View, f api.Feature) *api.Node {
+	for n := range v.Nodes.All() {
+		manager := n.Role == swarm.NodeRoleManager || n.Spec.Role == swarm.NodeRoleManager
+		if manager && !slices.Contains(n.Features, f) && v.Nodes.Len() > 1 {
+			return n
+		}
+	}
+	return nil
+}
+
+// newStackObjects names objects of the swarm that a manager without api.FeatureStacks cannot read; "" if there are none.
+func newStackObjects(v *store.View) string {
+	switch {
+	case v.StackPreviews.Len() > 0:
+		return "previews of stacks"
+	case v.GitStacks.Len() > 0:
+		return "stacks that follow a repository"
+	case v.Hooks.Len() > 0:
+		return "hooks"
+	}
+	return ""
+}
+
 // LabelsKnownTo returns an error if a service or the cluster has a label that a machine with these
 // features does not know: if it led, it would not tell nodes what the label asks for. remedy says who
 // it is, and what to do.
@@ -57,6 +81,9 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 	}
 	if !slices.Contains(features, api.FeatureAlerts) && v.Receivers.Len() > 0 {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has receivers of alerts, a feature which " + remedy)
+	}
+	if what := newStackObjects(v); what != "" && !slices.Contains(features, api.FeatureStacks) {
+		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has " + what + ", a feature which " + remedy)
 	}
 	for s := range v.Services.All() {
 		if l := api.UnknownLabel(s.Spec.Labels, features); l != nil {

@@ -29,6 +29,11 @@ func (c *Control) As(caller access.Caller) (*Control, error) {
 func (c *Control) Grant() *access.Grant { return c.rights }
 
 func grantOf(v *store.View, caller access.Caller, now time.Time) (*access.Grant, error) {
+	g, err := grantByMeans(v, caller, now)
+	return withPreviews(v, g), err
+}
+
+func grantByMeans(v *store.View, caller access.Caller, now time.Time) (*access.Grant, error) {
 	switch caller.Means {
 	case "", access.Socket:
 		return nil, nil
@@ -236,8 +241,6 @@ func subjectOf(v *store.View, o api.Object) subject {
 		return subject{access.Networks, o.Spec.Name, o.Spec.Labels[api.StackLabel]}
 	case *api.Volume:
 		return subject{access.Services, "volume " + o.Name, o.Labels[api.StackLabel]}
-	case *api.Release:
-		return subject{access.Services, "release of " + o.Stack, o.Stack}
 	case *api.StackPreview:
 		return subject{access.Services, "preview " + o.Stack, o.Stack}
 	case *api.Quota:

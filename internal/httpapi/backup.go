@@ -62,7 +62,7 @@ func (s *server) backupSaved(w http.ResponseWriter, r *request) error {
 func backupHeader(v *store.View, self *api.Node) backup.Header {
 	current := func(files *store.Table[*api.File]) (n int) {
 		for f := range files.All() {
-			if !f.Retired {
+			if !f.Retired && !f.IsRelease() {
 				n++
 			}
 		}

@@ -10,14 +10,15 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/service/admission"
+	"shoal/service/releases"
 )
 
 // orphanAge is how long a chunk may exist without its file. Writing a file takes
 // seconds, and only the leader writes.
 const orphanAge = 10 * time.Minute
 
-// CollectFiles removes unused data: versions of secrets and configs that no spec and no
-// revision refers to, and chunks whose file was never written. It runs on the leader
+// CollectFiles removes unused data: versions of secrets and configs that no spec, revision or
+// release refers to, and chunks whose file was never written. It runs on the leader
 // until ctx ends.
 func CollectFiles(ctx context.Context, c *control.Control) error {
 	return c.Store.RunOnChange(ctx, func() (again time.Duration) {
@@ -89,7 +90,7 @@ func unused(v *store.View, now time.Time) (files []*api.File, pieces []*api.Chun
 }
 
 // references returns the IDs of all files that a service uses, or used in a spec that
-// it may be rolled back to.
+// it or its stack may be rolled back to.
 func references(v *store.View) map[string]bool {
 	used := map[string]bool{}
 	note := func(secrets, configs []string) {
@@ -105,6 +106,9 @@ func references(v *store.View) map[string]bool {
 	}
 	for r := range v.Revisions.All() {
 		note(api.FileIDs(r.Spec.TaskTemplate.ContainerSpec))
+	}
+	for id := range releases.FileIDs(v) {
+		used[id] = true
 	}
 	return used
 }

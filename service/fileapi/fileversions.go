@@ -2,6 +2,7 @@ package fileapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -78,7 +79,8 @@ func WouldReplace(c *control.Control, kind api.Kind, ref string, spec swarm.Conf
 		s, ok := v.Services.One(store.ByName, name)
 		return ok && !inScope(v, s, next)
 	})
-	return Replacement{Version: old.Number + 1, Services: users}, nil
+	newest := slices.MaxFunc(all, func(a, b *api.File) int { return cmp.Compare(a.Number, b.Number) }) // not old, after a rollback
+	return Replacement{Version: newest.Number + 1, Services: users}, nil
 }
 
 // completeFile fills in what a spec leaves out, and validates it.

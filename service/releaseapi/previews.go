@@ -1,0 +1,160 @@
+package releaseapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/store"
+	"shoal/internal/access"
+	"shoal/internal/api"
+	"shoal/internal/control"
+)
+
+// Defaults and limits of previews.
+const (
+	defaultTTL   = 7 * 24 * time.Hour
+	maxTTL       = 90 * 24 * time.Hour
+	defaultTasks = 20 // the quota of a preview whose real stack has none
+	maxPreviews  = 10 // of one stack
+	maxVolumes   = 500
+	maxVolumeLen = 255
+)
+
+// BeginPreview creates a preview with its quota, or renews it. The client then deploys it like any stack. One that is
+// being removed is returned as it is: the client has to wait.
+func BeginPreview(ctx context.Context, c *control.Control, req api.StackPreviewRequest) (made api.StackPreview, err error) {
+	stack := api.PreviewStack(req.Of, req.Name)
+	if err := validPreview(req, stack); err != nil {
+		return made, err
+	}
+	// The store would not notice two requests that take the last place, or a service that takes the name meanwhile.
+	c.References.Lock()
+	defer c.References.Unlock()
+	err = c.Update(ctx, func(tx *store.Tx) error {
+		v := &tx.View
+		if err := c.MayPreview(v, req.Of, stack); err != nil {
+			return err
+		}
+		old, ok := v.StackPreviews.One(store.ByName, stack)
+		switch {
+		case !ok:
+			if err := mayBecomePreview(v, req.Of, stack); err != nil {
+				return err
+			}
+			old = &api.StackPreview{Meta: api.Meta{ID: api.NewID()}, Stack: stack, Of: req.Of, TTL: defaultTTL}
+		case old.Ending:
+			made = *old
+			return nil
+		}
+		p := api.Clone(old)
+		p.TTL = cmp.Or(req.TTL, p.TTL)
+		p.Until = c.Now().Add(p.TTL).UTC()
+		if p.Volumes = union(p.Volumes, req.Volumes); len(p.Volumes) > maxVolumes {
+			return control.Invalid("preview %s has had %d volumes, and may have %d: use fewer, or remove it first", stack, len(p.Volumes), maxVolumes)
+		}
+		err := giveQuota(tx, p)
+		made = *p
+		return errors.Join(err, tx.Put(p))
+	})
+	return made, err
+}
+
+func validPreview(req api.StackPreviewRequest, stack string) error {
+	switch {
+	case !api.ValidPreviewName(req.Name):
+		return control.Invalid("preview %q: %s", shorten(req.Name), api.PreviewNameRule)
+	case !control.ServiceName.MatchString(req.Of):
+		return control.BadName(shorten(req.Of))
+	case len(stack) > control.MaxNameLen:
+		return control.LongName(shorten(stack))
+	case req.TTL < 0 || req.TTL > maxTTL:
+		return control.Invalid("ttl %s: a preview may stay for up to %d days after each deployment", req.TTL, maxTTL/(24*time.Hour))
+	}
+	for _, name := range req.Volumes {
+		if !strings.HasPrefix(name, stack+"_") || len(name) > maxVolumeLen {
+			return control.Invalid("volume %q: the names of a preview's volumes begin with %s_, and have up to %d characters", shorten(name), stack, maxVolumeLen)
+		}
+	}
+	return nil
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// mayBecomePreview returns an error if a stack cannot become a new preview.
+func mayBecomePreview(v *store.View, of, stack string) error {
+	refuse := func(format string, args ...any) error {
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(format, args...))
+	}
+	if n := control.ManagerWithout(v, api.FeatureStacks); n != nil {
+		return refuse("manager %s runs an older version of shoal, which knows no previews: upgrade it first, or demote it", control.NodeName(v, n.ID))
+	}
+	if p, ok := v.StackPreviews.One(store.ByName, of); ok {
+		return refuse("stack %s is a preview itself: name the real one, %s", of, p.Of)
+	}
+	_, followsGit := v.GitStacks.One(store.ByName, stack)
+	if exists(v, stack) || followsGit || len(volumesOf(v, stack)) > 0 {
+		return refuse("stack %s exists and is no preview, or its volumes do: choose another name, or remove it first", stack)
+	}
+	var others []string
+	for p := range v.StackPreviews.All() {
+		if p.Of == of {
+			others = append(others, p.Stack)
+		}
+	}
+	if len(others) >= maxPreviews {
+		slices.Sort(others)
+		return refuse("stack %s has %d previews, which is all that it may have: remove one with 'shoal stack rm': %s", of, len(others), strings.Join(others, ", "))
+	}
+	return nil
+}
+
+// giveQuota gives a preview the limits of its real stack, unless an administrator has set others.
+func giveQuota(tx *store.Tx, p *api.StackPreview) error {
+	q, ok := tx.Quotas.One(store.ByName, p.Stack)
+	if ok && !q.Equal(p.Limits) {
+		return nil
+	}
+	p.Limits = api.QuotaLimits{}
+	if theirs, ok := tx.Quotas.One(store.ByName, p.Of); ok {
+		p.Limits = theirs.QuotaLimits
+	}
+	p.Limits.Tasks = cmp.Or(p.Limits.Tasks, defaultTasks)
+	if !ok {
+		q = &api.Quota{Meta: api.Meta{ID: api.NewID()}, Stack: p.Stack}
+	}
+	q = api.Clone(q)
+	q.QuotaLimits = p.Limits
+	return tx.Put(q)
+}
+
+// Previews returns the previews that the caller may see.
+func Previews(c *control.Control) []api.StackPreview {
+	out := []api.StackPreview{}
+	for p := range c.View().StackPreviews.All() {
+		if c.Grant().May(access.Read, access.Services, p.Stack) {
+			out = append(out, *p)
+		}
+	}
+	return out
+}
+
+// endPreview has the leader remove a stack, and reports whether it is a preview. If not, it does nothing.
+func endPreview(ctx context.Context, c *control.Control, stack string) (preview bool, err error) {
+	err = c.Update(ctx, func(tx *store.Tx) error {
+		p, ok := tx.StackPreviews.One(store.ByName, stack)
+		if preview = ok; !ok || p.Ending {
+			return nil
+		}
+		return tx.Put(ending(&tx.View, p, c.Now()))
+	})
+	return preview, err
+}

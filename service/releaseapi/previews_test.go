@@ -1,0 +1,227 @@
+package releaseapi_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/network"
+
+	"shoal/cluster/store"
+	"shoal/internal/access"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/internal/control/controltest"
+	"shoal/service/releaseapi"
+	"shoal/service/serviceapi"
+)
+
+const day = 24 * time.Hour
+
+func (w *world) preview(c *control.Control, name string) (api.StackPreview, error) {
+	return releaseapi.BeginPreview(w.T.Context(), c, api.StackPreviewRequest{Of: "shop", Name: name})
+}
+
+func (w *world) mustPreview(c *control.Control, name string) api.StackPreview {
+	w.T.Helper()
+	p, err := w.preview(c, name)
+	w.must(err)
+	return p
+}
+
+// createIn creates a service of a stack as the holder of a token, who is let in anew, as for each request.
+func (w *world) createIn(token api.TokenRequest, stack, key string, tasks uint64) error {
+	_, err := serviceapi.Create(w.T.Context(), w.WithToken(token), controltest.Spec(stack+"_"+key, controltest.InStack(stack), replicas(tasks)), "")
+	return err
+}
+
+func deploys(stack string) api.TokenRequest {
+	return api.TokenRequest{Role: access.Deploy, Stacks: []string{stack}}
+}
+
+func TestTokenOfStackDeploysItsPreviews(t *testing.T) {
+	w := newWorld(t)
+	controltest.WantError(t, w.createIn(deploys("shop"), "shop--pr-1", "web", 1), errdefs.IsPermissionDenied, "of stack shop--pr-1")
+	_, err := w.preview(w.LimitedTo("blog"), "pr-1")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "of stack shop")
+
+	w.mustPreview(w.LimitedTo("shop"), "pr-1")
+	w.must(w.createIn(deploys("shop"), "shop--pr-1", "web", 20))
+	controltest.WantError(t, w.createIn(deploys("shop"), "shop--pr-1", "db", 1), errdefs.IsFailedPrecondition, "tasks: 20 of 20 used")
+	controltest.WantError(t, w.createIn(deploys("blog"), "shop--pr-1", "db", 0), errdefs.IsPermissionDenied, "of stack shop--pr-1")
+	controltest.WantError(t, w.createIn(api.TokenRequest{Role: access.View, Stacks: []string{"shop"}}, "shop--pr-1", "db", 0), errdefs.IsPermissionDenied, "may not create")
+	own := w.LimitedTo("shop")
+	_, err = serviceapi.SetQuota(t.Context(), own, api.QuotaChange{Stack: "shop--pr-1", Tasks: new(100)})
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "quota")
+	controltest.WantError(t, serviceapi.RemoveQuota(t.Context(), own, "shop--pr-1"), errdefs.IsPermissionDenied, "quota")
+	if mine, theirs := releaseapi.Previews(own), releaseapi.Previews(w.LimitedTo("blog")); len(mine) != 1 || len(theirs) != 0 {
+		t.Errorf("its token sees %v, another %v", mine, theirs)
+	}
+
+	// A token for previews alone has no rights in the real stack.
+	w.mustPreview(w.LimitedTo("shop--*"), "pr-2")
+	controltest.WantError(t, w.createIn(deploys("shop--*"), "shop", "web", 1), errdefs.IsPermissionDenied, "of stack shop")
+
+	if ended, err := releaseapi.Forget(t.Context(), own, "shop--pr-1"); err != nil || !ended {
+		t.Fatalf("ended: %v, %v", ended, err)
+	}
+	_, err = serviceapi.Create(t.Context(), own, controltest.Spec("shop--pr-1_late", controltest.InStack("shop--pr-1"), replicas(0)), "")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "preview shop--pr-1 has ended")
+}
+
+func TestPreviewTakesNoStackOver(t *testing.T) {
+	w := newWorld(t)
+	w.Create(controltest.Spec("shop--eu_web", controltest.InStack("shop--eu")))
+	w.LimitedTo("shop--us") // a stack that is still to come
+	for _, name := range []string{"eu", "us"} {
+		_, err := w.preview(w.LimitedTo("shop"), name)
+		controltest.WantError(t, err, errdefs.IsPermissionDenied, "it is the name of another stack")
+	}
+	_, err := w.preview(w.Control, "eu")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "exists and is no preview")
+	w.mustPreview(w.Control, "a")
+	_, err = releaseapi.BeginPreview(t.Context(), w.Control, api.StackPreviewRequest{Of: "shop--a", Name: "b"})
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "is a preview itself")
+}
+
+func TestBadPreviews(t *testing.T) {
+	w := newWorld(t)
+	for text, req := range map[string]api.StackPreviewRequest{
+		`preview "PR_1"`:     {Of: "shop", Name: "PR_1"},
+		`preview "a--b"`:     {Of: "shop", Name: "a--b"},
+		`"a/b" is not`:       {Of: "a/b", Name: "a"},
+		"up to 90 days":      {Of: "shop", Name: "a", TTL: 91 * day},
+		`volume "shop_data"`: {Of: "shop", Name: "a", Volumes: []string{"shop_data"}},
+	} {
+		_, err := releaseapi.BeginPreview(t.Context(), w.Control, req)
+		controltest.WantError(t, err, errdefs.IsInvalidArgument, text)
+	}
+}
+
+func TestPreviewsAreBounded(t *testing.T) {
+	w := newWorld(t)
+	_, err := serviceapi.SetQuota(t.Context(), w.Control, api.QuotaChange{Stack: "shop", Tasks: new(5)})
+	w.must(err)
+	own := w.LimitedTo("shop")
+	w.mustPreview(own, "a")
+	w.mustPreview(own, "b")
+	controltest.Race(20, func(i int) error { _, err := w.preview(own, fmt.Sprint("pr-", i)); return err })
+	_, err = w.preview(own, "c")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "stack shop has 10 previews")
+
+	w.must(w.createIn(deploys("shop"), "shop--a", "web", 3))
+	controltest.WantError(t, w.createIn(deploys("shop"), "shop--b", "web", 3), errdefs.IsFailedPrecondition, "may together use as much as its quota allows")
+	w.must(w.createIn(deploys("shop"), "shop", "web", 5)) // they take nothing from it
+
+	_, err = serviceapi.SetQuota(t.Context(), w.Control, api.QuotaChange{Stack: "shop--b", Tasks: new(8)})
+	w.must(err)
+	w.mustPreview(own, "b") // keeps what the administrator has set
+	w.must(w.createIn(deploys("shop"), "shop--b", "web", 8))
+}
+
+func TestPreviewsAndOlderManagers(t *testing.T) {
+	w := newWorld(t)
+	w.Upgraded("node1", true)
+	older := &api.Node{Meta: api.Meta{ID: "node2"}}
+	older.Spec.Role = "manager"
+	w.Put(older)
+	_, err := w.preview(w.Control, "a")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "manager node2 runs an older version")
+	older = api.Clone(older)
+	older.Spec.Role = "worker"
+	w.Put(older)
+	w.mustPreview(w.Control, "a")
+	controltest.WantError(t, control.LabelsKnownTo(w.View(), nil, "it does not know"), errdefs.IsFailedPrecondition, "previews of stacks")
+
+	for text, o := range map[string]api.Object{"follow a repository": &api.GitStack{Meta: api.Meta{ID: "a"}}, "hooks": &api.Hook{Meta: api.Meta{ID: "a"}}} {
+		w := newWorld(t)
+		w.Put(o)
+		controltest.WantError(t, control.LabelsKnownTo(w.View(), nil, "it does not know"), errdefs.IsFailedPrecondition, text)
+		w.must(control.LabelsKnownTo(w.View(), api.Features(), "it does not know"))
+	}
+}
+
+// engineVolumes is a node with volumes, and the stacks that their labels name.
+type engineVolumes map[string]string
+
+func (e engineVolumes) InspectVolumes(_ context.Context, names []string, _ bool, _ ...string) api.VolumeAnswers {
+	found := map[string]api.VolumeFacts{}
+	for name, stack := range e {
+		if slices.Contains(names, name) {
+			found[name] = api.VolumeFacts{Exists: true, Labels: map[string]string{api.StackLabel: stack}}
+		}
+	}
+	return api.VolumeAnswers{"node1": {Volumes: found}}
+}
+
+func (e engineVolumes) RunVolumeJob(_ context.Context, _ string, job api.VolumeJob, _ func(uint64)) (api.JobResult, error) {
+	delete(e, job.Volumes[0].Name)
+	return api.JobResult{}, nil
+}
+
+func TestPreviewEnds(t *testing.T) {
+	w := newWorld(t)
+	volumes := engineVolumes{"shop--a_data": "shop--a", "shop--a_x_data": "shop--a_x", "shop_data": "shop"}
+	w.Volumes = volumes
+	collect := func(after time.Duration) (previews int) {
+		w.now = w.now.Add(after)
+		for range 3 {
+			releaseapi.CollectPreviews(t.Context(), w.Control)
+		}
+		return w.View().StackPreviews.Len()
+	}
+	w.set("web")
+	_, err := releaseapi.BeginPreview(t.Context(), w.Control, api.StackPreviewRequest{Of: "shop", Name: "a", TTL: 2 * day, Volumes: []string{"shop--a_data", "shop--a_x_data"}})
+	w.must(err)
+	w.CreateNetwork(controltest.Overlay("shop--a_net", func(r *network.CreateRequest) { r.Labels = map[string]string{api.StackLabel: "shop--a"} }))
+	w.Create(controltest.Spec("shop--a_web", controltest.InStack("shop--a"), controltest.OnNetworks("shop--a_net"), w.secret("shop--a_key", "shop--a", "x")))
+	_, err = releaseapi.Record(t.Context(), w.Control, "shop--a", api.Deployment{ID: "a", Result: ok})
+	w.must(err)
+	w.mustPreview(w.Control, "empty")
+
+	if n := collect(day); n != 1 {
+		t.Fatalf("%d previews after a day", n)
+	}
+	if p := w.mustPreview(w.Control, "a"); !p.Until.Equal(w.now.Add(2 * day)) {
+		t.Errorf("renewed until %s", p.Until)
+	}
+	if collect(2*day-time.Second) != 1 || collect(time.Second) != 0 {
+		t.Fatal("it did not end at its time")
+	}
+	v := w.View()
+	if _, net := v.Networks.One(store.ByName, "shop--a_net"); net || v.Secrets.Len()+v.Configs.Len()+v.Chunks.Len()+v.Quotas.Len() > 0 || v.Services.Len() != 1 || w.named("web") == nil {
+		t.Error("something of it is left, or the real stack is not")
+	}
+	if _, left := volumes["shop--a_data"]; left || len(volumes) != 2 {
+		t.Errorf("volumes: %v", volumes)
+	}
+}
+
+// TestNewLeaderEndsPreview: it needs nothing but the store.
+func TestNewLeaderEndsPreview(t *testing.T) {
+	w := newWorld(t)
+	w.mustPreview(w.Control, "a")
+	w.Create(controltest.Spec("shop--a_web", controltest.InStack("shop--a")))
+	w.now = w.now.Add(7 * day)
+	w.lead(releaseapi.Run, func() bool { return w.View().Services.Len()+w.View().StackPreviews.Len() == 0 })
+}
+
+// TestPreviewInUseEnds: another stack on its network cannot keep it.
+func TestPreviewInUseEnds(t *testing.T) {
+	w := newWorld(t)
+	w.mustPreview(w.Control, "a")
+	w.CreateNetwork(controltest.Overlay("shop--a_net", func(r *network.CreateRequest) { r.Labels = map[string]string{api.StackLabel: "shop--a"} }))
+	w.set("web", controltest.OnNetworks("shop--a_net"))
+	_, err := releaseapi.Forget(t.Context(), w.Control, "shop--a")
+	w.must(err)
+	if releaseapi.CollectPreviews(t.Context(), w.Control); !w.mustPreview(w.Control, "a").Ending {
+		t.Error("it was renewed while it is being removed")
+	}
+	w.now = w.now.Add(10 * time.Minute)
+	if releaseapi.CollectPreviews(t.Context(), w.Control); w.View().StackPreviews.Len() > 0 {
+		t.Error("it stays")
+	}
+}

@@ -1,0 +1,141 @@
+// Package releases stores the releases of stacks. Each is a config that clients do not see, because managers of all
+// versions can read those: see service/releaseapi/DESIGN.md.
+package releases
+
+import (
+	"cmp"
+	"encoding/json"
+	"iter"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+)
+
+// Labels of the config. Its data is the State.
+const (
+	releaseLabel = "release" // the api.Release, as JSON
+	filesLabel   = "files"   // the IDs of its secrets and configs, separated by spaces
+)
+
+// Stored is a release in the store.
+type Stored struct {
+	api.Release
+	File *api.File
+}
+
+// HasState reports whether the release has a State. One that is being deployed has none yet.
+func (s Stored) HasState() bool { return s.Result != api.ReleaseDeploying }
+
+func folder(stack string) string { return api.ReleasePrefix + url.PathEscape(stack) + "/" }
+
+// below iterates over the configs whose names begin with a text.
+func below(v *store.View, prefix string) iter.Seq[*api.File] {
+	return func(yield func(*api.File) bool) {
+		for name, id := range v.Configs.KeysFrom(store.ByName, prefix) {
+			if !strings.HasPrefix(name, prefix) {
+				return
+			}
+			if f, ok := v.Configs.Get(id); ok && !yield(f) {
+				return
+			}
+		}
+	}
+}
+
+// Of returns the releases of a stack, the oldest first.
+func Of(v *store.View, stack string) (out []Stored) {
+	for f := range below(v, folder(stack)) {
+		s := Stored{File: f}
+		if json.Unmarshal([]byte(f.Spec.Labels[releaseLabel]), &s.Release) == nil {
+			out = append(out, s)
+		}
+	}
+	slices.SortFunc(out, func(a, b Stored) int { return cmp.Compare(a.Number, b.Number) })
+	return out
+}
+
+// Stacks returns the names of the stacks that have releases.
+func Stacks(v *store.View) (out []string) {
+	for f := range below(v, api.ReleasePrefix) {
+		out = append(out, StackOf(f))
+	}
+	return slices.Compact(out)
+}
+
+// StackOf returns the stack whose release a file stores.
+func StackOf(f *api.File) string {
+	escaped, _, _ := strings.Cut(strings.TrimPrefix(f.Spec.Name, api.ReleasePrefix), "/")
+	stack, _ := url.PathUnescape(escaped) // folder escaped it
+	return stack
+}
+
+// FileIDs iterates over the IDs of the secrets and configs that releases have.
+func FileIDs(v *store.View) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for f := range below(v, api.ReleasePrefix) {
+			for id := range strings.FieldsSeq(f.Spec.Labels[filesLabel]) {
+				if !yield(id) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// AddImages adds the images of all releases to those that nodes have to keep.
+func AddImages(v *store.View, needs *api.ImageNeeds) {
+	for f := range below(v, api.ReleasePrefix) {
+		state, err := Stored{File: f}.State(v)
+		if err != nil {
+			continue // no rollback can use it either
+		}
+		for _, s := range state.Services {
+			needs.Add(&api.Revision{Spec: s.Spec, Images: s.Images})
+		}
+	}
+}
+
+// New returns a release and the chunks of its state, which is nil while it is being deployed. The chunks have no
+// effect until the release is put, and each needs a transaction of its own.
+func New(stack string, r api.Release, state *State) (Stored, []*api.Chunk, error) {
+	f := &api.File{Meta: api.Meta{ID: api.NewID()}, Of: api.KindConfig, Number: 1}
+	f.Spec.Name = folder(stack) + strconv.FormatUint(r.Number, 10)
+	if state == nil {
+		return Stored{r, f}, nil, nil
+	}
+	data, err := state.encode()
+	if err != nil {
+		return Stored{}, nil, err
+	}
+	var ids []string
+	for _, file := range slices.Concat(state.Files, state.Older) {
+		ids = append(ids, file.ID)
+	}
+	f.Spec.Labels = map[string]string{filesLabel: strings.Join(ids, " ")}
+	return Stored{r, f}, f.Split(data), nil
+}
+
+// Put stores a new release, or the changed fields of one.
+func (s Stored) Put(tx *store.Tx) error {
+	text, err := json.Marshal(s.Release)
+	if err != nil {
+		return err
+	}
+	f := api.Clone(s.File)
+	f.Spec.Labels = map[string]string{releaseLabel: string(text), filesLabel: s.File.Spec.Labels[filesLabel]}
+	return tx.Put(f)
+}
+
+// Delete removes a release with its state.
+func (s Stored) Delete(tx *store.Tx) error {
+	for _, id := range s.File.Pieces {
+		if err := tx.Delete(api.KindChunk, id); err != nil {
+			return err
+		}
+	}
+	return tx.Delete(api.KindConfig, s.File.ID)
+}
