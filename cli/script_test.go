@@ -134,6 +134,9 @@ func (a *fileAPI) record(r *http.Request, path string) error {
 	if r.Method == http.MethodGet && !strings.HasPrefix(path, "/distribution") || path == "/shoal/preview" || path == "/shoal/objects/preview" { // read-only
 		return nil
 	}
+	if strings.HasPrefix(path, "/shoal/stacks/") && strings.HasSuffix(path, "/releases") { // changes only the history
+		return nil
+	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return err

@@ -2,11 +2,138 @@ package stack
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
 
 	"shoal/cli/command"
+	"shoal/cli/compose"
+	"shoal/cli/flags"
+	"shoal/cli/format"
+	"shoal/internal/api"
 )
 
-func releaseCommands() []command.Spec { return nil }
+func releaseCommands() []command.Spec {
+	return []command.Spec{
+		{
+			Name: "history", Args: "STACK", Usage: "List the releases of a stack, and what each changed", Arity: command.One, Run: runHistory,
+			Flags: flags.Set{flags.Text("format", "", format.Usage), flags.Bool("no-trunc", "", "Do not truncate output")},
+		},
+		{
+			Name: "rollback", Args: "STACK", Usage: "Return the services, configs and secrets of a stack to an earlier release",
+			Flags: rollbackFlags(), Arity: command.One, Run: runRollback,
+		},
+	}
+}
 
-// record keeps the deployment as a release, and returns its result.
-func (d *deployment) record(ctx context.Context, result error) error { return result }
+func releasesPath(stack string) string { return "/shoal/stacks/" + url.PathEscape(stack) + "/releases" }
+
+// recordWithin limits how long the history can delay a deployment, before and after it.
+const recordWithin = 15 * time.Second
+
+// openRelease is a deployment that the cluster has been told of. No failure to do so fails the deployment.
+type openRelease struct {
+	*deployment
+	report        api.Deployment
+	detach, quiet bool
+	unknown       bool // the managers keep no releases
+}
+
+// beginRelease tells the cluster that the stack is about to change.
+func (d *deployment) beginRelease(ctx context.Context, in command.Input) *openRelease {
+	r := &openRelease{
+		deployment: d, detach: in.Bool("detach"), quiet: in.Bool("quiet"),
+		report: api.Deployment{ID: api.NewID(), Source: d.stack.Source, Result: api.ReleaseDeploying},
+	}
+	_, err := r.send(ctx)
+	r.unknown = errdefs.IsNotFound(err)
+	return r
+}
+
+func (r *openRelease) send(ctx context.Context) (made api.Release, err error) {
+	ctx, cancel := context.WithTimeout(ctx, recordWithin)
+	defer cancel()
+	err = r.Ask(ctx, http.MethodPost, releasesPath(r.stack.Name), r.report, &made)
+	return made, err
+}
+
+// end has the cluster keep the stack as a release if it has changed, and returns the result of the deployment.
+func (r *openRelease) end(ctx context.Context, result error) error {
+	if r.unknown {
+		return result
+	}
+	r.report.Result, r.report.After = resultOf(result, r.detach, ctx.Err() != nil), dependencies(r.stack)
+	if result != nil {
+		r.report.Problem, _, _ = strings.Cut(result.Error(), "\n") // the other lines have logs
+	}
+	made, err := r.send(context.WithoutCancel(ctx)) // also after Ctrl-C
+	switch {
+	case err != nil && result == nil:
+		r.Warn([]string{"this deployment is not in the history of the stack: " + r.Explain(err)})
+	case made.Number != 0 && !r.quiet:
+		fmt.Fprintf(r.Out, "Release %d of stack %s: %s\n", made.Number, r.stack.Name, made.Result)
+	}
+	return result
+}
+
+// resultOf returns what the history says of a deployment that ended with an error, or with none.
+func resultOf(err error, detached, interrupted bool) api.ReleaseResult {
+	var exit command.ExitError
+	errors.As(err, &exit)
+	switch {
+	case err == nil && (detached || interrupted):
+		return api.ReleaseConverging
+	case err == nil:
+		return api.ReleaseSucceeded
+	case interrupted:
+		return api.ReleaseUnfinished
+	case exit.Code == command.ExitRolledBack:
+		return api.ReleaseRolledBack
+	case exit.Code == command.ExitUnplaceable:
+		return api.ReleaseUnplaceable
+	case exit.Code == command.ExitTimedOut:
+		return api.ReleaseTimedOut
+	}
+	return api.ReleaseFailed
+}
+
+// dependencies returns the depends_on of all services, by their names in the cluster.
+func dependencies(stack *compose.Stack) map[string][]api.Dependency {
+	names, out := map[string]string{}, map[string][]api.Dependency{}
+	for _, s := range stack.Services {
+		names[s.Key] = s.Spec.Name
+	}
+	for _, s := range stack.Services {
+		var list []api.Dependency
+		for _, d := range s.After {
+			if name := names[d.Key]; name != "" && d.Condition != compose.Applied { // that order held for this deployment alone
+				list = append(list, api.Dependency{Service: name, Condition: string(d.Condition), Optional: d.Optional})
+			}
+		}
+		out[s.Spec.Name] = list
+	}
+	return out
+}
+
+// forget has the cluster remove what it keeps of a stack whose services were removed: its releases, and the rest of a
+// preview. It reports whether the stack is one. If this fails, the leader does the same later.
+func forget(ctx context.Context, cli *command.CLI, stack string) (preview bool) {
+	var answer struct{ Preview bool }
+	if err := cli.Ask(ctx, http.MethodDelete, releasesPath(stack), nil, &answer); err == nil && answer.Preview {
+		fmt.Fprintf(cli.Out, "Removing preview %s with its volumes\n", stack)
+	}
+	return answer.Preview
+}
+
+// olderManagers explains the answer of a leader that lacks a route.
+func olderManagers(err error, what string) error {
+	if errdefs.IsNotFound(err) {
+		return fmt.Errorf("a manager runs an older version of shoal, which knows no %s: upgrade the managers first", what)
+	}
+	return err
+}

@@ -22,6 +22,8 @@ type watch struct {
 	*deployment
 	quiet, detach bool
 	timeout       time.Duration
+	// applyWith replaces deployment.apply, in a rollback.
+	applyWith func(context.Context, compose.Service) (applied, error)
 
 	pending   []compose.Service
 	followers []*follower
@@ -36,6 +38,9 @@ func (w *watch) run(ctx context.Context) error {
 	order, err := w.stack.Order()
 	if err != nil {
 		return err
+	}
+	if w.applyWith == nil {
+		w.applyWith = w.apply
 	}
 	w.pending, w.answered, w.told = order, time.Now(), map[string]bool{}
 	out := w.Out
@@ -91,7 +96,7 @@ func (w *watch) applyReady(ctx context.Context, out io.Writer) error {
 		}
 		service := w.pending[i]
 		w.pending = slices.Delete(w.pending, i, i+1)
-		done, err := w.apply(ctx, service)
+		done, err := w.applyWith(ctx, service)
 		if err != nil {
 			return err
 		}

@@ -20,10 +20,10 @@ import (
 // Record notes that a deployment of a stack begins, or how it has ended. At the end, the stack as it is becomes a
 // release, which Record returns; its number is 0 if nothing has changed.
 func Record(ctx context.Context, c *control.Control, stack string, d api.Deployment) (made api.Release, err error) {
-	if err := errors.Join(validStack(stack), validDeployment(d)); err != nil {
+	if err := c.May(access.Update, access.Services, "", stack); err != nil {
 		return made, err
 	}
-	if err := c.May(access.Update, access.Services, "", stack); err != nil {
+	if err := errors.Join(validStack(stack), validDeployment(d)); err != nil {
 		return made, err
 	}
 	r := api.Release{
