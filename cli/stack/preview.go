@@ -86,7 +86,7 @@ func loadPlanned(ctx context.Context, cli *command.CLI, in command.Input) (*comp
 func (d *deployment) beginPreview(ctx context.Context) error {
 	p := d.asPreview
 	if p == nil {
-		return nil
+		return d.refusePreview(ctx)
 	}
 	c, err := p.convert(d.stack)
 	if err != nil {
@@ -105,6 +105,18 @@ func (d *deployment) beginPreview(ctx context.Context) error {
 		fmt.Fprintln(d.Out, "Its hosts:", strings.Join(slices.Compact(c.hosts), ", "))
 	}
 	return nil
+}
+
+// refusePreview returns an error if the stack is a preview: as they are, the files would give it what the real one has.
+func (d *deployment) refusePreview(ctx context.Context) error {
+	if !strings.Contains(d.stack.Name, api.PreviewSeparator) {
+		return nil
+	}
+	p, ok := previewsByStack(ctx, d.CLI)[d.stack.Name]
+	if !ok {
+		return nil
+	}
+	return fmt.Errorf("stack %s is a preview: deploy stack %s with --preview %s", p.Stack, p.Of, strings.TrimPrefix(p.Stack, api.PreviewStack(p.Of, "")))
 }
 
 // removalPatience bounds the wait for an earlier preview of the same name to be removed.

@@ -99,7 +99,12 @@ func (r *rollback) prepare(ctx context.Context) error {
 
 // read makes a stack of the plan, and returns the services that have to go.
 func (r *rollback) read(ctx context.Context) (gone []swarm.Service, err error) {
-	key := func(name string) string { return strings.TrimPrefix(name, r.stack.Name+"_") }
+	key := func(name string) string {
+		if key, ok := strings.CutPrefix(name, r.stack.Name+"_"); ok {
+			return key
+		}
+		return "/" + name // made by hand: web must differ from shop_web
+	}
 	for _, s := range r.plan.Services {
 		r.changes[s.Spec.Name] = s.Changes
 	}

@@ -1,7 +1,10 @@
 package releaseapi
 
+type DueStacks = dueStacks
+
 // What the leader does, for tests that step it.
 var (
+	Note            = dueStacks.note
 	CheckStack      = checkStack
 	CollectPreviews = collectPreviews
 )

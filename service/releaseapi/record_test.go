@@ -3,6 +3,7 @@ package releaseapi_test
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -254,5 +255,33 @@ func TestRightsToReleases(t *testing.T) {
 	_, forget := releaseapi.Forget(ctx, other, "shop")
 	for _, err := range []error{history, record, plan, back, forget} {
 		controltest.WantError(t, err, errdefs.IsPermissionDenied, "of stack shop")
+	}
+}
+
+func TestWhenStacksAreChecked(t *testing.T) {
+	w := newWorld(t)
+	w.set("web")
+	w.set("db")
+	feed := w.Watch(api.KindService, api.KindSecret)
+	defer feed.Close()
+	for _, c := range []struct {
+		what   string
+		change func()
+		want   releaseapi.DueStacks
+	}{
+		{"a new leader", func() {}, releaseapi.DueStacks{"shop": w.now.Add(10 * time.Second)}},
+		{"scaling", func() { w.set("web", replicas(2)) }, nil},
+		{"a service of no stack", func() { w.Create(controltest.Spec("other")) }, nil},
+		{"a label", func() { w.set("web", label("a", "b")) }, releaseapi.DueStacks{"shop": w.now.Add(10 * time.Second)}},
+		{"a secret", func() { w.secret("key", "shop", "a") }, releaseapi.DueStacks{"shop": w.now.Add(10 * time.Second)}},
+		{"a removal", func() { w.remove("db") }, releaseapi.DueStacks{"shop": w.now.Add(10 * time.Second)}},
+		{"the last removal", func() { w.remove("web") }, releaseapi.DueStacks{"shop": w.now}},
+	} {
+		c.change()
+		due := releaseapi.DueStacks{}
+		dirty, all := feed.Take()
+		if releaseapi.Note(due, w.View(), dirty, all, w.now); !maps.Equal(due, c.want) {
+			t.Errorf("after %s: %v", c.what, due)
+		}
 	}
 }
