@@ -55,7 +55,7 @@ var parts = []struct {
 	{"lb/routeapi", []string{"cluster/acme", "cluster/store", "internal/control", "lb/route", "service/specs"}, "API operations change only the store; nodes follow it"},
 	{"service/admission", []string{"cluster/store", "internal/control", "internal/policy", "service"}, "API operations change only the store; nodes follow it"},
 	{"service/serviceapi", []string{"cluster/clusterapi", "cluster/store", "internal/access", "internal/control", "lb/routeapi", "network/networkapi", "service"}, "API operations change only the store; nodes follow it"},
-	{"service/releaseapi", []string{"cluster/store", "internal/access", "internal/control", "network/networkapi", "service"}, "API operations change only the store; nodes follow it"},
+	{"service/releaseapi", []string{"cluster/store", "internal/access", "internal/audit", "internal/control", "network/networkapi", "service"}, "API operations change only the store; nodes follow it"},
 	{"service/volumes", []string{"cluster/store", "internal/control", "service"}, "the leader decides only from the store, and from what nodes answer"},
 	{"service/volumeapi", []string{"cluster/store", "internal/control", "internal/nearest", "service"}, "API operations change only the store; nodes follow it"},
 	{"service/fileapi", []string{"cluster/store", "internal/control", "service"}, "API operations change only the store; nodes follow it"},

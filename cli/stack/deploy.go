@@ -101,14 +101,15 @@ func (d *deployment) run(ctx context.Context, in command.Input) error {
 	if err := d.build(ctx, in); err != nil {
 		return err
 	}
+	release := d.beginRelease(ctx, in)
 	if err := d.prepare(ctx, in.Bool("prune")); err != nil {
-		return err
+		return release.end(ctx, err)
 	}
 	w := watch{
 		deployment: d, quiet: in.Bool("quiet"), detach: in.Bool("detach"),
 		timeout: flags.Get[time.Duration](in.Set, "timeout"),
 	}
-	return d.record(ctx, w.run(ctx))
+	return release.end(ctx, w.run(ctx))
 }
 
 // requireManager returns an error if this node is not a manager.

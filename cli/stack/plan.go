@@ -22,6 +22,7 @@ import (
 
 func planFlags() flags.Set {
 	return fileFlags(
+		previewFlag(),
 		flags.Text("format", "", format.InspectUsage),
 		flags.Bool("prune", "", "Plan to remove services that are no longer referenced"),
 		flags.Var("resolve-image", "", "string", `Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`, resolveMode).WithDefault(`"always"`),
@@ -53,11 +54,10 @@ type Plan struct {
 }
 
 func runPlan(ctx context.Context, cli *command.CLI, in command.Input) error {
-	name := in.Args[0]
 	if err := validStacks(in.Args); err != nil {
 		return err
 	}
-	stack, err := load(ctx, cli, in, name)
+	stack, err := loadPlanned(ctx, cli, in)
 	if err != nil {
 		return err
 	}

@@ -62,10 +62,13 @@ func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 			return err
 		}
 		if len(p.services)+len(p.secrets)+len(p.configs)+len(p.networks) == 0 {
-			fmt.Fprintf(cli.Err, "Nothing found in stack: %s\n", stack)
+			if !forget(ctx, cli, stack) {
+				fmt.Fprintf(cli.Err, "Nothing found in stack: %s\n", stack)
+			}
 			continue
 		}
-		if err := removeParts(ctx, cli, p); err != nil {
+		err = removeParts(ctx, cli, p)
+		if forget(ctx, cli, stack); err != nil {
 			failed = append(failed, fmt.Errorf("failed to remove some resources from stack: %s", stack))
 			continue
 		}

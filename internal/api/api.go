@@ -42,7 +42,6 @@ const (
 	KindAudit    Kind = "audit"
 	KindReceiver Kind = "receiver"
 
-	KindRelease      Kind = "release"
 	KindStackPreview Kind = "stack-preview"
 	KindGitStack     Kind = "git-stack"
 	KindHook         Kind = "hook"

@@ -3,6 +3,7 @@ package admission
 import (
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/service/releases"
 )
 
 // NeededImages returns which of a node's images are needed, by ID: those of every stored revision,
@@ -12,6 +13,7 @@ func NeededImages(c *control.Control, of []api.LocalImage) []string {
 	for r := range c.View().Revisions.All() {
 		needs.Add(r)
 	}
+	releases.AddImages(c.View(), &needs)
 	needed := []string{}
 	for _, i := range of {
 		if needs.Has(i) {

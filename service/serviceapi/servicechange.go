@@ -47,6 +47,7 @@ type change struct {
 	anyVersion bool            // Version does not matter
 	followed   *api.Followed   // set if the cluster makes it, for a newer image
 	ahead      *api.NewObjects // what is created before it, in a preview
+	restored   *Restored       // set if a stack returns to a release
 
 	answers outsideAnswers
 }
@@ -282,7 +283,7 @@ func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change,
 		s.Followed = nil
 	}
 	s.CanaryBase = canaryBase(&tx.View, s, old)
-	if err := UpdateRevision(tx, s, ch.answers.images); err != nil {
+	if err := ch.updateRevision(tx, s); err != nil {
 		return err
 	}
 	starts := false // a run of a job
