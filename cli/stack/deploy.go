@@ -67,21 +67,27 @@ func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Changed("git") {
 		return deployFromGit(ctx, cli, in)
 	}
-	files, name, err := stackOf(ctx, cli, in)
-	if err != nil {
-		return err
-	}
-	p, err := previewOf(in, name)
-	if err != nil {
-		return err
-	}
-	stack, err := files.load(ctx, p.stackName(name))
+	stack, p, err := loadStack(ctx, cli, in)
 	if err != nil {
 		return err
 	}
 	d := newDeployment(cli, stack, in)
 	d.asPreview = p
 	return d.run(ctx, in)
+}
+
+// loadStack reads the stack that a command's arguments and flags name, and the preview that it is to become, if any.
+func loadStack(ctx context.Context, cli *command.CLI, in command.Input) (*compose.Stack, *stackPreview, error) {
+	files, name, err := stackOf(ctx, cli, in)
+	if err != nil {
+		return nil, nil, err
+	}
+	p, err := previewOf(in, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	stack, err := files.load(ctx, p.stackName(name))
+	return stack, p, err
 }
 
 func newDeployment(cli *command.CLI, stack *compose.Stack, in command.Input) *deployment {
@@ -109,14 +115,15 @@ func (d *deployment) run(ctx context.Context, in command.Input) error {
 	if err := d.build(ctx, in); err != nil {
 		return err
 	}
+	release := d.beginRelease(ctx, in)
 	if err := d.prepare(ctx, in.Bool("prune")); err != nil {
-		return err
+		return release.end(ctx, err)
 	}
 	w := watch{
 		deployment: d, quiet: in.Bool("quiet"), detach: in.Bool("detach"),
 		timeout: flags.Get[time.Duration](in.Set, "timeout"),
 	}
-	return d.record(ctx, w.run(ctx))
+	return release.end(ctx, w.run(ctx))
 }
 
 // requireManager returns an error if this node is not a manager.

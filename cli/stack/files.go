@@ -226,12 +226,3 @@ func (f *stackFiles) load(ctx context.Context, name string) (*compose.Stack, err
 	stack.Source = f.source
 	return stack, stack.Refused()
 }
-
-// load reads the files of the flags as a stack with this name.
-func load(ctx context.Context, cli *command.CLI, in command.Input, name string) (*compose.Stack, error) {
-	files, err := openFiles(ctx, cli, in, nil)
-	if err != nil {
-		return nil, err
-	}
-	return files.load(ctx, name)
-}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
@@ -25,11 +26,11 @@ func runList(ctx context.Context, cli *command.CLI, conn command.API, in command
 	if err := cli.Ask(ctx, http.MethodGet, gitStacks, nil, &fromGit); err != nil && !errdefs.IsNotFound(err) { // an older leader lacks this route
 		return err
 	}
-	return table(services, fromGit).Write(cli.Out, in.Text("format"))
+	return table(services, fromGit, previewsByStack(ctx, cli)).Write(cli.Out, in.Text("format"))
 }
 
 // table lists stacks with their number of services. It has Docker's columns alone unless a stack has more to say.
-func table(services []swarm.Service, fromGit []api.GitStatus) format.Table {
+func table(services []swarm.Service, fromGit []api.GitStatus, previews map[string]api.StackPreview) format.Table {
 	t := format.Table{
 		Headers: map[string]string{"Name": "NAME", "Services": "SERVICES", "Commit": "COMMIT", "Deployed": "DEPLOYED", "Status": "STATUS"},
 		Default: "{{.Name}}\t{{.Services}}",
@@ -52,8 +53,14 @@ func table(services []swarm.Service, fromGit []api.GitStatus) format.Table {
 		commit, deployed, status := gitColumns(g)
 		r["Commit"], r["Deployed"], r["Status"] = commit, format.Ago(deployed), status
 	}
+	for name, p := range previews {
+		row(name)["Status"] = previewState(p, time.Now())
+	}
 	if len(fromGit) > 0 {
-		t.Default += "\t{{.Commit}}\t{{.Deployed}}\t{{.Status}}"
+		t.Default += "\t{{.Commit}}\t{{.Deployed}}"
+	}
+	if len(fromGit)+len(previews) > 0 {
+		t.Default += "\t{{.Status}}"
 	}
 	slices.SortFunc(t.Rows, func(a, b format.Row) int { return format.Naturally(a["Name"].(string), b["Name"].(string)) })
 	return t

@@ -23,6 +23,7 @@ import (
 func planFlags() flags.Set {
 	return fileFlags(
 		buildAllFlag(),
+		previewFlag(),
 		flags.Text("format", "", format.InspectUsage),
 		flags.Bool("prune", "", "Plan to remove services that are no longer referenced"),
 		flags.Var("resolve-image", "", "string", `Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`, resolveMode).WithDefault(`"always"`),
@@ -54,11 +55,7 @@ type Plan struct {
 }
 
 func runPlan(ctx context.Context, cli *command.CLI, in command.Input) error {
-	files, name, err := stackOf(ctx, cli, in)
-	if err != nil {
-		return err
-	}
-	stack, err := files.load(ctx, name)
+	stack, err := loadPlanned(ctx, cli, in)
 	if err != nil {
 		return err
 	}
