@@ -67,7 +67,7 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	if r.unknown {
 		return result
 	}
-	r.report.Result, r.report.After = resultOf(result, r.detach, ctx.Err() != nil), dependencies(r.stack)
+	r.report.Result, r.report.After = releaseResult(result, r.detach, ctx.Err() != nil), dependencies(r.stack)
 	if result != nil {
 		r.report.Problem, _, _ = strings.Cut(result.Error(), "\n") // the other lines have logs
 	}
@@ -81,8 +81,8 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	return result
 }
 
-// resultOf returns what the history says of a deployment that ended with an error, or with none.
-func resultOf(err error, detached, interrupted bool) api.ReleaseResult {
+// releaseResult returns what the history says of a deployment that ended with an error, or with none.
+func releaseResult(err error, detached, interrupted bool) api.ReleaseResult {
 	var exit command.ExitError
 	errors.As(err, &exit)
 	switch {

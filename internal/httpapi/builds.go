@@ -7,22 +7,12 @@ import (
 	"net/http"
 	"time"
 
-	"shoal/internal/access"
 	"shoal/internal/api"
-	"shoal/internal/routes"
 	"shoal/service/buildapi"
 )
 
 // mediaBuild is a stream of frames in both directions at once; see api.FrameFiles.
 const mediaBuild = "application/vnd.shoal.build"
-
-func (s *server) buildRoutes() routes.Table[who, where, handler] {
-	on := routes.On[who, where, handler]
-	return routes.Table[who, where, handler]{
-		on("POST", "/shoal/builds/plan", may(access.Read, access.Services), managers, submit(buildapi.Plan)),
-		on("POST", "/shoal/builds", may(access.Update, access.Services), managersLive, s.buildImage),
-	}
-}
 
 // buildImage starts a build on a node, and copies frames in both directions until it ends or either side
 // disconnects.

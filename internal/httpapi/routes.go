@@ -19,9 +19,11 @@ import (
 	"shoal/lb/routeapi"
 	"shoal/network/networkapi"
 	"shoal/service/admission"
+	"shoal/service/buildapi"
 	"shoal/service/fileapi"
 	"shoal/service/gitapi"
 	"shoal/service/hookapi"
+	"shoal/service/releaseapi"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
@@ -91,7 +93,7 @@ type request struct {
 // table returns all endpoints that shoal handles.
 func (s *server) table() routes.Table[who, where, handler] {
 	on := routes.On[who, where, handler]
-	return slices.Concat(s.buildRoutes(), s.runRoutes(), s.releaseRoutes(), routes.Table[who, where, handler]{
+	return slices.Concat(s.runRoutes(), routes.Table[who, where, handler]{
 		on("GET", "/_ping", anybody(), anyNode, s.ping),
 		on("HEAD", "/_ping", anybody(), anyNode, s.ping),
 		on("GET", "/version", may(access.Read, access.Cluster), anyNode, s.getVersion),
@@ -187,6 +189,15 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("POST", "/shoal/receivers", mayEverything(), managers, submit(alert.Add)),
 		on("POST", "/shoal/receivers/{name}/test", mayEverything(), managers, act(alert.Test)),
 		on("DELETE", "/shoal/receivers/{name}", mayEverything(), managers, act(alert.Remove)),
+		on("POST", "/shoal/builds/plan", may(access.Read, access.Services), managers, submit(buildapi.Plan)),
+		on("POST", "/shoal/builds", may(access.Update, access.Services), managersLive, s.buildImage),
+		on("GET", "/shoal/stacks/{name}/releases", may(access.Read, access.Services), managers, find(releaseapi.History)),
+		on("POST", "/shoal/stacks/{name}/releases", may(access.Update, access.Services), managers, submitFor(releaseapi.Record)),
+		on("DELETE", "/shoal/stacks/{name}/releases", may(access.Remove, access.Services), managers, s.stackForget),
+		on("GET", "/shoal/stacks/{name}/rollback", may(access.Read, access.Services), managers, s.stackRollbackPlan),
+		on("POST", "/shoal/stacks/{name}/rollback", may(access.Update, access.Services), managers, submitFor(releaseapi.RollBack)),
+		on("GET", "/shoal/stack-previews", may(access.Read, access.Services), managers, show(releaseapi.Previews)),
+		on("POST", "/shoal/stack-previews", may(access.Create, access.Services), managers, submit(releaseapi.BeginPreview)),
 		on("GET", "/shoal/git-stacks", may(access.Read, access.Services), managers, show(gitapi.List)),
 		on("POST", "/shoal/git-stacks", may(access.Update, access.Services), managers, submit(gitapi.Follow)),
 		on("GET", "/shoal/git-stacks/{stack}", may(access.Read, access.Services), managers, find(gitapi.Inspect)),

@@ -173,8 +173,8 @@ func status(v *store.View, g *api.GitStack) api.GitStatus {
 	if r := g.Requester; r != nil {
 		s.Requester = &api.Requester{Means: r.Means, Name: r.Name}
 	}
-	if g.Last != nil && g.Last.State != api.GitDeploying {
-		s.Drift = releaseapi.Drift(v, g.Stack)
+	if g.Live != nil && g.Last.State != api.GitDeploying {
+		s.Drift = releaseapi.Drift(v, g.Stack, g.Live.EndedAt)
 	}
 	return s
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -72,14 +73,14 @@ func History(c *control.Control, stack string) ([]api.Release, error) {
 	return out, nil
 }
 
-// Drift returns the names of a stack's services that are not as its last deployment or rollback left them, also those
+// Drift returns the names of a stack's services that are not as they were at a time, by its releases, also those
 // that were added, removed, stopped or started. What an autoscaler or shoal.follow did does not count.
-func Drift(v *store.View, stack string) (names []string) {
+func Drift(v *store.View, stack string, since time.Time) (names []string) {
 	ended := historyOf(v, stack).ended
-	i := lastIndex(ended, deployed)
-	if i < 0 {
+	if len(ended) == 0 {
 		return nil
 	}
+	i := max(0, lastIndex(ended, func(r releases.Stored) bool { return !r.Time.After(since) })) // or the oldest that is kept
 	was, err := ended[i].State(v)
 	if err != nil {
 		return nil // a rollback reports it

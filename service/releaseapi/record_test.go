@@ -213,7 +213,8 @@ func TestDrift(t *testing.T) {
 		w.Upgraded("node1", true)
 		w.set("web", label(api.FollowLabel, "1.*"), controltest.Image("web:1.0"))
 	})
-	if got := releaseapi.Drift(w.View(), "shop"); len(got) > 0 {
+	since := w.Now()
+	if got := releaseapi.Drift(w.View(), "shop", since); len(got) > 0 {
 		t.Errorf("drift at once: %v", got)
 	}
 	w.set("changed", label("a", "b"))
@@ -229,8 +230,12 @@ func TestDrift(t *testing.T) {
 	w.Put(followed)
 	w.check() // recording it does not end it
 	want := []string{"shop_added", "shop_changed", "shop_removed", "shop_scaled", "shop_stopped"}
-	if got := releaseapi.Drift(w.View(), "shop"); !slices.Equal(got, want) || len(w.history()) != 2 {
+	if got := releaseapi.Drift(w.View(), "shop", since); !slices.Equal(got, want) || len(w.history()) != 2 {
 		t.Errorf("drift %v, want %v; history %q", got, want, w.history())
+	}
+	w.deploy(ok, func() { w.set("changed", label("a", "c")) }) // nor does a deployment from elsewhere
+	if got := releaseapi.Drift(w.View(), "shop", since); !slices.Equal(got, want) {
+		t.Errorf("drift %v, want %v", got, want)
 	}
 }
 
