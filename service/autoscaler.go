@@ -174,7 +174,7 @@ func (a *Autoscaler) input(v *store.View, s *api.Service, now time.Time) autosca
 	}
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		switch {
-		case !scheduler.Wanted(t):
+		case !scheduler.Wanted(t) || t.OneOff != nil:
 		case t.NodeID == "":
 			if t.Status.Err != "" && !inBackoff(t) {
 				in.Unplaced++

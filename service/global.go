@@ -19,7 +19,7 @@ func (p *planner) scaleGlobal() {
 		case open == 0:
 			p.closed = true
 		default:
-			p.create(s, p.service.Revision)
+			p.create(s, p.runRevision())
 			open--
 		}
 	}

@@ -155,14 +155,19 @@ func (o *openSlots) open(t *api.Task) {
 	o.tasks[k] = tasks
 }
 
-func keyOf(t *api.Task) slotKey { return slotKey{t.Slot, t.Home} }
+func keyOf(t *api.Task) slotKey {
+	if t.OneOff != nil {
+		return oneOffSlot
+	}
+	return slotKey{t.Slot, t.Home}
+}
 
 // openSlots returns what to remember after a plan; nil if the next one needs all slots.
 // before is what this plan was based on.
 func (p *planner) openSlots(before *openSlots) *openSlots {
 	// The other modes, stopping and starting look at all slots. So does the plan after a
 	// change of the service.
-	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() || p.exclusive {
+	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() || p.exclusive || p.held() {
 		return nil
 	}
 	o := before
@@ -175,6 +180,10 @@ func (p *planner) openSlots(before *openSlots) *openSlots {
 		o.atOnce = parallelism(p.config())
 	}
 	for _, s := range p.slots {
+		if s == p.oneOffs { // it never settles
+			o.tasks[oneOffSlot] = s.stored()
+			continue
+		}
 		if s.number < 1 || s.home != "" { // of a job that became an ordinary service
 			o.settled.highest = math.MaxInt
 		}

@@ -16,7 +16,7 @@ import (
 // earlier update that failed, too.
 func (p *planner) revisionToAdd() string {
 	s := p.service
-	if !p.paused() {
+	if !p.paused() && !p.held() {
 		return s.Revision
 	}
 	running := map[string]int{}
@@ -28,7 +28,7 @@ func (p *planner) revisionToAdd() string {
 		}
 	}
 	most := s.Revision
-	if s.UpdateStatus.State == swarm.UpdateStatePaused && p.revisions[s.PreviousRevision] != nil {
+	if (p.held() || s.UpdateStatus.State == swarm.UpdateStatePaused) && p.revisions[s.PreviousRevision] != nil {
 		most = s.PreviousRevision
 	}
 	newestFirst := func(a, b *api.Revision) int { return cmp.Compare(b.Number, a.Number) }

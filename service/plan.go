@@ -49,6 +49,7 @@ type planner struct {
 	*input
 	slots   []*slot
 	bySlot  map[slotKey]*slot
+	oneOffs *slot        // see oneOffSlot
 	changed *api.Service // the service, if the plan changes it
 	dropped []*api.Revision
 	closed  bool      // some slots have to wait for their turn to open
@@ -112,8 +113,13 @@ func (t *task) serves() bool {
 // after its changes were applied changes nothing.
 func plan(in *input) *planner {
 	p := &planner{input: in, bySlot: map[slotKey]*slot{}, requests: map[string]*scheduler.Request{}, expected: map[string][]uint16{}}
+	p.oneOffs = &slot{slotKey: oneOffSlot}
 	for _, t := range in.tasks {
-		p.slot(keyOf(t)).add(&task{Task: t, before: t})
+		s := p.oneOffs
+		if t.OneOff == nil {
+			s = p.slot(keyOf(t))
+		}
+		s.add(&task{Task: t, before: t})
 	}
 	if in.settled != nil && !in.settled.until.IsZero() {
 		p.replanAt(in.settled.until)
@@ -122,11 +128,10 @@ func plan(in *input) *planner {
 	p.endLeases()
 	if in.service == nil {
 		p.removeSlots(p.slots)
-		p.markOrphaned()
-		p.reap()
-		p.dropRevisions()
+		p.tidy()
 		return p
 	}
+	p.followHold()
 	if p.service.Settings().Stopped || api.Replicas(p.service.Spec.Mode) == 0 {
 		p.rememberPorts()
 	}
@@ -138,6 +143,8 @@ func plan(in *input) *planner {
 		p.stopService()
 	case api.Job(mode):
 		p.job()
+	case p.held():
+		p.keepPrevious()
 	default:
 		p.trimSlots()
 		if api.Global(mode) {
@@ -149,10 +156,20 @@ func plan(in *input) *planner {
 		p.restart()
 	}
 	p.promote()
-	p.markOrphaned()
-	p.reap()
-	p.dropRevisions()
+	p.tidy()
 	return p
+}
+
+// tidy ends a plan: it deals with what is no slot's task, and deletes what is not needed any more.
+func (p *planner) tidy() {
+	p.markOrphaned(p.slots...)
+	p.reap()
+	if len(p.oneOffs.tasks) > 0 {
+		p.planOneOffs()
+		p.markOrphaned(p.oneOffs)
+		p.slots = append(p.slots, p.oneOffs)
+	}
+	p.dropRevisions()
 }
 
 func (p *planner) slot(k slotKey) *slot {

@@ -85,7 +85,7 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[strin
 	id, spec := c.Next.ID, &c.Next.Spec
 	if p.Starts = startsLater(c); p.Starts != "" {
 		for t := range v.Tasks.By(store.ByService, id) {
-			if scheduler.Wanted(t) && !api.Terminal(t.Status.State) {
+			if scheduler.Wanted(t) && !api.Terminal(t.Status.State) && t.OneOff == nil {
 				p.Kept++
 			}
 		}
@@ -102,6 +102,7 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[strin
 		stays := goesOn(v, c, q.Constraints)
 		for t := range v.Tasks.By(store.ByService, id) {
 			switch {
+			case t.OneOff != nil:
 			case !scheduler.Wanted(t) || api.Terminal(t.Status.State):
 				s.RemoveTask(t.ID)
 			case stays(t):

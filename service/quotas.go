@@ -62,9 +62,39 @@ func PortsOfStack(v *store.View, s *api.Service) []api.PortRange {
 	return nil
 }
 
-// quotaUse returns what a service uses when all its tasks run.
+// quotaUse returns what a service uses when all its tasks run, with the commands of clients.
 func quotaUse(v *store.View, s *api.Service) api.QuotaUse {
-	return quota.Of(wantedTasks(v, s), s.Spec.TaskTemplate.Resources)
+	use := quota.Of(wantedTasks(v, s), s.Spec.TaskTemplate.Resources)
+	for _, r := range ClientRuns(v, s.ID) {
+		use = quota.Sum(use, quota.Of(1, r.Spec.TaskTemplate.Resources))
+	}
+	return use
+}
+
+// ClientRuns returns the revisions of the commands that clients run like a service. Each has one task, and
+// they are found faster than these.
+func ClientRuns(v *store.View, serviceID string) (out []*api.Revision) {
+	for r := range v.Revisions.By(store.ByService, serviceID) {
+		if r.OneOff == api.OneOffRun {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// RunWithinQuota returns an error if the quota of a service's stack has no room for the command of a
+// client, whose revision is not stored yet.
+func RunWithinQuota(tx *store.Tx, s *api.Service, r *api.Revision) error {
+	q := quotaOf(&tx.View, s)
+	if q == nil {
+		return nil
+	}
+	before := quotaUse(&tx.View, s)
+	after := quota.Sum(before, quota.Of(1, r.Spec.TaskTemplate.Resources))
+	if why := quota.Refusal(q, s.Spec.Name, before, after, quota.Without(stackUse(&tx.View, q.Stack), before)); why != "" {
+		return errdefs.ErrFailedPrecondition.WithMessage(why)
+	}
+	return tx.Put(api.Clone(q)) // see WithinQuota
 }
 
 // wantedTasks returns how many tasks of a service are meant to run at once. Those that an
@@ -83,8 +113,8 @@ func wantedTasks(v *store.View, s *api.Service) int {
 		return runs * int(min(total, concurrent))
 	default:
 		n := api.Replicas(mode)
-		if n == 0 && s.Wake() != nil {
-			return 1 // for the next client
+		if n == 0 && (s.Wake() != nil || s.Spec.Labels[api.BeforeLabel] != "") {
+			return 1 // for the next client, or the next update's command
 		}
 		return n
 	}

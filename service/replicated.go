@@ -261,8 +261,8 @@ const orphanAfter = 24 * time.Hour
 
 // markOrphaned marks tasks of nodes that have been down for too long. Until then such a
 // task may still run, and keeps its address; afterwards it is history.
-func (p *planner) markOrphaned() {
-	for _, s := range p.slots {
+func (p *planner) markOrphaned(slots ...*slot) {
+	for _, s := range slots {
 		for _, t := range s.tasks {
 			if t.before == nil || t.over() || t.wanted() && !p.absent(t) || t.NodeID == "" {
 				continue
@@ -371,7 +371,7 @@ func (p *planner) dropRevisions() {
 		return cmp.Or(cmp.Compare(b.Number, a.Number), cmp.Compare(a.ID, b.ID))
 	})
 	for i, r := range all {
-		if s := p.service; s != nil && (i < keptRevisions || r.ID == s.Revision || r.ID == s.PreviousRevision || p.runNeeds(r)) {
+		if s := p.service; s != nil && (i < keptRevisions && r.OneOff == "" || r.ID == s.Revision || r.ID == s.PreviousRevision || p.runNeeds(r)) {
 			continue
 		}
 		if !used[r.ID] && !p.settled.uses(r.ID) {

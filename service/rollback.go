@@ -3,6 +3,7 @@ package service
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -23,6 +24,9 @@ func (p *planner) rollBack(message string) error {
 	}
 	if _, ok := p.revisions[s.PreviousRevision]; !ok {
 		return errors.New("the previous version is not kept any more")
+	}
+	if slices.Contains(s.Unprepared, s.PreviousRevision) {
+		return errors.New("the previous version never ran, as its " + api.BeforeLabel + " has not succeeded")
 	}
 	if err := p.refers(s.Previous); err != nil {
 		return err

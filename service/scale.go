@@ -5,13 +5,11 @@ import (
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
-
-	"shoal/internal/api"
 )
 
 // scale opens or removes slots until there are as many as replicas.
 func (p *planner) scale() {
-	want, filled := api.Replicas(p.service.Spec.Mode), p.filled()
+	want, filled := p.replicas(), p.filled()
 	missing := want - len(filled) - p.settled.count()
 	if missing == 0 {
 		return

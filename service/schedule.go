@@ -246,8 +246,12 @@ func (p *planner) jobSlots() uint64 {
 	return total
 }
 
-// runRevision returns the revision for new tasks of a job; see jobSize.
+// runRevision returns the revision for new tasks of a job; see jobSize. For a global service, it is
+// the one that its tasks may have now.
 func (p *planner) runRevision() string {
+	if p.held() {
+		return p.service.PreviousRevision
+	}
 	if run := p.openRun(); run != nil && p.revisions[run.Revision] != nil {
 		return run.Revision
 	}

@@ -53,7 +53,7 @@ func (p *planner) rollingBack() bool {
 // iteration.
 func (p *planner) adopt() {
 	target, ok := p.revisions[p.service.Revision]
-	if !ok || api.Job(modeOf(p.service)) {
+	if !ok || api.Job(modeOf(p.service)) || p.held() {
 		return
 	}
 	constraints := p.request(target.ID).Constraints

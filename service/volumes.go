@@ -122,7 +122,7 @@ func (p *planner) pin(t *task) pin {
 // which waits for it.
 func (p *planner) withData(t *task) bool {
 	pin := p.pin(t)
-	if pin.prepare && t.Iteration != nil && t.DesiredState == swarm.TaskStateRunning {
+	if pin.prepare && t.RunsOnce() && t.DesiredState == swarm.TaskStateRunning {
 		return true
 	}
 	away := slices.ContainsFunc(pin.nodeIDs, func(id string) bool { return id != t.NodeID })

@@ -403,7 +403,7 @@ func (l *loop) situation(e *entry) situation {
 		s.cut = host || l.outage.covers(c.FinishedAt)
 	}
 	if e.assignment != nil {
-		s.job = e.assignment.Task.Iteration != nil
+		s.job = e.assignment.Task.RunsOnce()
 		s.first = e.container != nil && e.container.FinishedAt.Before(e.stopAt)
 		s.attempts, s.restarts = e.assignment.Task.Attempts, e.assignment.Task.Restarts
 		if e.assignment.Draining {

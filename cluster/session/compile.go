@@ -77,7 +77,7 @@ func hosts(t *api.Task, v *store.View) (out []string) {
 // serves reports whether a task may get new connections.
 func serves(t *api.Task) bool {
 	return t.Status.State == swarm.TaskStateRunning && !t.Unhealthy &&
-		t.DesiredState == swarm.TaskStateRunning && len(t.Networks) > 0
+		t.DesiredState == swarm.TaskStateRunning && len(t.Networks) > 0 && t.OneOff == nil
 }
 
 // mayHaveTraffic reports whether a task may send or receive. That begins before it
@@ -155,6 +155,9 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 		if from := svc.Spec.Labels[api.AllowFromLabel]; from != "" {
 			a.AllowFrom = &from
 		}
+	}
+	if t.OneOff != nil && t.OneOff.Scope != nil {
+		a.Scope = t.OneOff.Scope
 	}
 	if c != nil && !api.Terminal(t.Status.State) {
 		a.ClusterAuth, a.MountAuths = v.RegistryAuth(c.Image), mountAuths(v, svc, c)

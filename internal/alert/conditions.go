@@ -114,7 +114,7 @@ func (f facts) ofTasks(s *api.Service) (all []condition) {
 	var looping, lingering, waiting, failed *api.Task
 	for t := range f.view.Tasks.By(store.ByService, s.ID) {
 		switch state := t.Status.State; {
-		case !scheduler.Wanted(t) || state == swarm.TaskStateComplete:
+		case !scheduler.Wanted(t) || t.OneOff != nil || state == swarm.TaskStateComplete:
 		case api.Terminal(state) && f.now.Sub(t.UpdatedAt) > nodeGrace: // its restart policy has given up
 			failed = t
 		case t.Failures >= crashLoop && state != swarm.TaskStateRunning:
@@ -147,7 +147,7 @@ func (f facts) lastError(t *api.Task) string {
 	last := t
 	for o := range f.view.Tasks.By(store.ByService, t.ServiceID) {
 		ended := api.Terminal(o.Status.State) && o.Status.Err != ""
-		if o.Slot == t.Slot && o.Home == t.Home && ended && (last == t || o.CreatedAt.After(last.CreatedAt)) {
+		if o.OneOff == nil && o.Slot == t.Slot && o.Home == t.Home && ended && (last == t || o.CreatedAt.After(last.CreatedAt)) {
 			last = o
 		}
 	}

@@ -300,6 +300,10 @@ type Service struct {
 	Followed *Followed `json:",omitempty"`
 	// Homes are the sources of the mounts whose volumes get a home if they have none yet.
 	Homes []string `json:",omitempty"`
+	// Hold is set while its tasks must not get its revision yet.
+	Hold *Hold `json:",omitempty"`
+	// Unprepared are the IDs of revisions that never ran, as the command before them did not succeed.
+	Unprepared []string `json:",omitempty"`
 }
 
 // Revision is an immutable copy of a service's spec. It is stored once and tasks only
@@ -318,6 +322,8 @@ type Revision struct {
 	Like string `json:",omitempty"`
 	// Images are the images that the image's name referred to, if it has no digest.
 	Images ImageSet `json:",omitzero"`
+	// OneOff is set if it is that of one such task. It then has no number, and is no part of the history.
+	OneOff OneOffKind `json:",omitempty"`
 }
 
 // SameExceptPlacement reports whether two revisions of a service differ only in where
@@ -388,6 +394,8 @@ type Task struct {
 	// a job. Such a task is meant to complete: if its desired state here is RUNNING,
 	// clients see "complete".
 	Iteration *uint64 `json:",omitempty"`
+	// OneOff is set if the task runs one command beside the service's tasks.
+	OneOff *OneOff `json:",omitempty"`
 }
 
 // Kind implements Object.

@@ -19,6 +19,8 @@ type ExecOptions struct {
 	Detach     bool     `json:",omitempty"` // the client does not want the output
 	Privileged bool     `json:",omitempty"`
 	Size       Size     `json:",omitzero"` // initial size of the terminal
+	// Attach connects to the container's own command instead of starting one. Only managers ask for it.
+	Attach bool `json:",omitempty"`
 }
 
 // Size is the size of a terminal in characters. The zero size is unknown.
@@ -27,7 +29,7 @@ type Size struct{ Height, Width uint }
 // ExecResult is how a command in a container ended.
 type ExecResult struct {
 	ExitCode int
-	Error    string `json:",omitempty"` // set if the exit code is unknown; ExitCode is then meaningless
+	Error    string `json:",omitempty"` // set if the command's exit code is unknown; ExitCode is then meaningless, or one such as ExitNotRun
 }
 
 // FrameKind is the type of a frame in an exec stream, which runs in both directions

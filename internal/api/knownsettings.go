@@ -48,6 +48,22 @@ var KnownSettings = []Setting{
 		read:    func(v string, s *Settings) (err error) { s.RevisionName, err = settingName(v); return err },
 	},
 	{
+		Label: BeforeLabel, Value: "one command of up to 4 kB, such as ./manage.py migrate, or sh -c 'a && b' for several",
+		Meaning: "it runs once with the new spec before an update begins; if it fails, the service keeps the spec that it had",
+		read:    readWords,
+		Older:   "update the service without running the command if it led",
+	},
+	{
+		Label: BeforeEntrypointLabel, Value: "one command, such as /usr/bin/env",
+		Meaning: "it replaces the entrypoint of the service and its image for shoal.before",
+		read:    readWords,
+	},
+	{
+		Label: BeforeTimeoutLabel, Value: "a duration of up to 24h, such as 10m",
+		Meaning: "after this time shoal.before is stopped, and has failed; 1h by default",
+		read:    readBeforeTimeout,
+	},
+	{
 		Label: FollowLabel, Value: "digest, or a range of versions such as v1.* or ^1.4",
 		Meaning: "the service is updated when its tag is rebuilt, or its registry has a later version in this range",
 		read:    readFollow,

@@ -90,8 +90,11 @@ type LogOptions struct {
 
 // SlotName returns a task's name without its ID: web.1, or web.<node id> for tasks that
 // are tied to nodes. As in Docker, the first slot of a job, 0, is also named by its
-// node.
+// node. A one-off task is named by its kind.
 func SlotName(serviceName string, t *Task) string {
+	if t.OneOff != nil {
+		return serviceName + "." + string(t.OneOff.Kind)
+	}
 	if t.Slot == 0 {
 		return serviceName + "." + cmp.Or(t.NodeID, t.Home)
 	}
@@ -110,7 +113,7 @@ func (t *Task) Expected() bool {
 	if t.DesiredState != swarm.TaskStateRunning && t.DesiredState != swarm.TaskStateReady {
 		return false
 	}
-	return t.Status.State != swarm.TaskStateComplete && (t.Iteration == nil || !Terminal(t.Status.State))
+	return t.Status.State != swarm.TaskStateComplete && (!t.RunsOnce() || !Terminal(t.Status.State))
 }
 
 // Terminal reports whether a task in this state will never run again.

@@ -158,7 +158,7 @@ func (m *manager) summary() *metrics.Cluster {
 	}
 	for t := range v.Tasks.All() {
 		s := tasks[t.ServiceID]
-		if s == nil || !t.Expected() {
+		if s == nil || !t.Expected() || t.OneOff != nil {
 			continue
 		}
 		s.Desired++

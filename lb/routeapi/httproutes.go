@@ -71,7 +71,7 @@ func HTTPRoutes(c *control.Control) []api.HTTPRoute {
 // is not known.
 func servingTasks(v *store.View, s *api.Service) (n int, port uint16) {
 	for t := range v.Tasks.By(store.ByService, s.ID) {
-		if t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning && !t.Unhealthy {
+		if t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning && !t.Unhealthy && t.OneOff == nil {
 			n++
 			port = cmp.Or(t.Exposed, port)
 		}

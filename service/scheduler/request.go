@@ -48,6 +48,9 @@ type Port struct {
 // NewRequest derives a request from a revision's spec.
 func NewRequest(r *api.Revision) (Request, error) {
 	q := Request{ServiceID: r.ServiceID, Labels: r.Spec.Labels, HostPorts: hostPorts(r)}
+	if r.OneOff != "" {
+		q.ServiceID = "" // see SetTask
+	}
 	q.NanoCPUs, q.Memory = reserved(r)
 	q.Plugins = plugins(&r.Spec)
 	if res := r.Spec.TaskTemplate.Resources; res != nil && res.Reservations != nil {

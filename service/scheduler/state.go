@@ -135,6 +135,9 @@ func (s *State) SetTask(t *api.Task, r *api.Revision) (freed bool) {
 		return false // reservations are the same in every revision that a task can have
 	}
 	uses := need{serviceID: t.ServiceID, generic: t.Generic}
+	if t.OneOff != nil {
+		uses.serviceID = "" // it is no replica: it takes none's place on the node
+	}
 	if r != nil {
 		uses.cpus, uses.memory = reserved(r)
 		uses.ports = hostPorts(r)

@@ -64,7 +64,7 @@ func FollowCanaries(ctx context.Context, c *control.Control) error {
 // FollowCanary promotes a new version or ends it, if it is time.
 func FollowCanary(ctx context.Context, c *control.Control, v *store.View, stable, canary *api.Service, t *Trial) error {
 	r, ok := v.Revisions.Get(canary.Revision)
-	if !ok {
+	if !ok || canary.Hold != nil {
 		return nil
 	}
 	limits, age := api.CanaryLimitsOf(canary.Spec.Labels), c.Now().Sub(r.CreatedAt)

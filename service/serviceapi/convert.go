@@ -76,6 +76,9 @@ func dockerTask(v *store.View, t *api.Task) swarm.Task {
 		DesiredState: desiredState(t),
 	}
 	out.GenericResources = t.Generic
+	if t.OneOff != nil {
+		out.Labels[api.OneOffLabel] = string(t.OneOff.Kind)
+	}
 	if t.Iteration != nil {
 		out.JobIteration = &swarm.Version{Index: *t.Iteration}
 	}
@@ -111,13 +114,14 @@ func hidesIngress(v *store.View, spec *swarm.ServiceSpec, network string) bool {
 func nodeOf(t *api.Task) string { return cmp.Or(t.NodeID, t.Home) }
 
 // desiredState returns the desired state that clients see. A job's task should
-// complete. Other tasks that ended are shown as SHUTDOWN, although the stored state
+// complete, and so should a one-off task: proxies that list running tasks must not send it clients.
+// Other tasks that ended are shown as SHUTDOWN, although the stored state
 // stays RUNNING until the slot has a new task.
 func desiredState(t *api.Task) swarm.TaskState {
 	switch {
 	case t.DesiredState != swarm.TaskStateRunning:
 		return t.DesiredState
-	case t.Iteration != nil:
+	case t.RunsOnce():
 		return swarm.TaskStateComplete
 	case api.Terminal(t.Status.State):
 		return swarm.TaskStateShutdown

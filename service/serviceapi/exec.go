@@ -60,7 +60,9 @@ func inSlot(v *store.View, s *api.Service, slot string) []*api.Task {
 	var found []*api.Task
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		here := t.Slot != 0 && strconv.Itoa(t.Slot) == slot
-		if t.Slot == 0 && t.NodeID != "" {
+		if t.OneOff != nil {
+			here = string(t.OneOff.Kind) == slot
+		} else if t.Slot == 0 && t.NodeID != "" {
 			n, ok := v.Nodes.Get(t.NodeID)
 			here = t.NodeID == slot || ok && n.Description.Hostname == slot
 		}
@@ -92,7 +94,7 @@ func onlyTask(v *store.View, s *api.Service) (*api.Task, error) {
 	var names []string
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		// A task that is about to stop is not the one that the user means.
-		if runs(t) && api.Before(t.DesiredState, swarm.TaskStateShutdown) {
+		if runs(t) && api.Before(t.DesiredState, swarm.TaskStateShutdown) && t.OneOff == nil {
 			up = append(up, t)
 			names = append(names, api.SlotName(s.Spec.Name, t))
 		}

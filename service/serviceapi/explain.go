@@ -48,7 +48,7 @@ func explainService(c *control.Control, v *store.View, s *api.Service) (api.Expl
 	var waiting []*api.Task
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		switch {
-		case !scheduler.Wanted(t) || t.Status.State == swarm.TaskStateComplete && t.Iteration != nil:
+		case !scheduler.Wanted(t) || t.OneOff != nil || t.Status.State == swarm.TaskStateComplete && t.Iteration != nil:
 		case t.Status.State == swarm.TaskStateRunning:
 			e.Running++
 			if t.Revision != s.Revision {
@@ -97,14 +97,14 @@ func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []st
 	if s.Settings().Stopped {
 		notes = append(notes, fmt.Sprintf("the service is stopped: 'shoal service start %s' starts it", s.Spec.Name))
 	}
-	notes = slices.Concat(notes, misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s), absentClients(v, s), missingRuntime(v, s), silentPorts(v, s), volumeapi.Notes(v, s), followNotes(s))
+	notes = slices.Concat(notes, misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s), absentClients(v, s), missingRuntime(v, s), silentPorts(v, s), volumeapi.Notes(v, s), followNotes(s), beforeNotes(v, s))
 	if s.Schedule != nil && !s.Settings().Stopped {
 		notes = append(notes, scheduleNote(c, v, s))
 	}
 	if service.LeftToCronjob(s) {
 		notes = append(notes, fmt.Sprintf("only swarm-cronjob starts it: from its next deployment or update on, this cluster does so itself, in UTC unless %s.timezone is set", api.ScheduleLabel))
 	}
-	if st := s.UpdateStatus; st != nil && st.State != swarm.UpdateStateCompleted && st.State != swarm.UpdateStateRollbackCompleted {
+	if st := s.UpdateStatus; st != nil && s.Hold == nil && st.State != swarm.UpdateStateCompleted && st.State != swarm.UpdateStateRollbackCompleted {
 		note := fmt.Sprintf("%s: %s", strings.ReplaceAll(string(st.State), "_", " "), st.Message)
 		switch st.State {
 		case swarm.UpdateStatePaused:
@@ -163,7 +163,7 @@ func taskReason(v *store.View, t *api.Task) api.TaskReason {
 // forbids one. It returns "" for other tasks.
 func whyNotRestarted(v *store.View, t *api.Task) string {
 	r, ok := v.Revisions.Get(t.Revision)
-	if !ok || !api.Terminal(t.Status.State) || !scheduler.Wanted(t) {
+	if !ok || t.OneOff != nil || !api.Terminal(t.Status.State) || !scheduler.Wanted(t) {
 		return ""
 	}
 	policy := r.Spec.TaskTemplate.RestartPolicy
@@ -195,7 +195,7 @@ func verdicts(v *store.View, serviceID, revision string, slot int) ([]api.NodeVe
 	}
 	tasks := map[string]int{}
 	for t := range v.Tasks.By(store.ByService, serviceID) {
-		if scheduler.Wanted(t) && !api.Terminal(t.Status.State) {
+		if scheduler.Wanted(t) && !api.Terminal(t.Status.State) && t.OneOff == nil {
 			tasks[t.NodeID]++
 		}
 	}

@@ -31,6 +31,9 @@ func History(c *control.Control, ref string) ([]api.RevisionSummary, error) {
 	}
 	out := []api.RevisionSummary{}
 	for r := range v.Revisions.By(store.ByService, s.ID) {
+		if r.OneOff != "" {
+			continue
+		}
 		sum := api.RevisionSummary{
 			Number: r.Number, Name: revisionName(r), Current: r.ID == s.Revision,
 			From: r.From, Changes: r.Changes, Tasks: tasks[r.ID], CreatedAt: r.CreatedAt,
@@ -56,6 +59,9 @@ func findRevision(v *store.View, s *api.Service, ref string) (*api.Revision, err
 	numbered := err == nil
 	var found *api.Revision
 	for r := range v.Revisions.By(store.ByService, s.ID) {
+		if r.OneOff != "" {
+			continue
+		}
 		if numbered && r.Number == number {
 			return r, nil
 		}

@@ -35,6 +35,9 @@ func LogSources(c *control.Control, serviceID string) (sources []LogSource, exis
 	last, wanted := map[slot]*api.Task{}, map[slot]bool{}
 	var tasks []*api.Task
 	for t := range v.Tasks.By(store.ByService, serviceID) {
+		if t.OneOff != nil && t.OneOff.Kind == api.OneOffRun {
+			continue // its output is its client's, and may come from a terminal
+		}
 		in := slot{t.Slot, t.Home}
 		if t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady {
 			wanted[in] = true

@@ -93,7 +93,7 @@ func serviceOverview(v *store.View, s *api.Service) api.ServiceOverview {
 	}
 	worst := api.Healthy
 	for t := range v.Tasks.By(store.ByService, s.ID) {
-		if !scheduler.Wanted(t) || t.Status.State == swarm.TaskStateComplete {
+		if !scheduler.Wanted(t) || t.OneOff != nil || t.Status.State == swarm.TaskStateComplete {
 			continue
 		}
 		is, why := taskCondition(v, t)

@@ -30,6 +30,10 @@ func promotion(c *control.Control, v *store.View, stable *api.Service, ch *chang
 	if canary.Spec.Labels[api.CanaryOfLabel] != stable.Spec.Name {
 		return swarm.ServiceSpec{}, control.Invalid("service %s is no new version of %s: it has no label %s", canary.Spec.Name, stable.Spec.Name, api.CanaryOfLabel)
 	}
+	if canary.Hold != nil {
+		return swarm.ServiceSpec{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+			"the %s of new version %s has not succeeded: see 'shoal explain %[2]s', or end it with --abort", api.BeforeLabel, canary.Spec.Name))
+	}
 	if err := ch.answers.keepFor(stable, canary); err != nil {
 		return swarm.ServiceSpec{}, err
 	}

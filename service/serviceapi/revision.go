@@ -11,9 +11,19 @@ import (
 	"shoal/service/specs"
 )
 
-// UpdateRevision sets the revision that a changed service's tasks should have: the
-// current one if it still matches, otherwise a new one.
+// UpdateRevision is setRevision for a change that runs no command before it, such as new data of a
+// secret. A service that waits for one goes on waiting.
 func UpdateRevision(tx *store.Tx, s *api.Service, now admission.NodeImages) error {
+	if old, ok := tx.Services.Get(s.ID); ok && old.Hold != nil {
+		keepPrevious(s, old)
+		s.UpdateStatus = old.UpdateStatus
+	}
+	return setRevision(tx, s, now)
+}
+
+// setRevision sets the revision that a changed service's tasks should have: the
+// current one if it still matches, otherwise a new one.
+func setRevision(tx *store.Tx, s *api.Service, now admission.NodeImages) error {
 	if r, ok := tx.Revisions.Get(s.Revision); ok {
 		if !now.Rebuilt && specs.SameButPlacement(&r.Spec, &s.Spec) {
 			now.Found = nil // the images do not matter if nothing else changed
@@ -41,7 +51,7 @@ func withoutEarlier(tx *store.Tx, s *api.Service, r *api.Revision, found []api.N
 	earlier := map[string]bool{}
 	for o := range tx.Revisions.By(store.ByService, s.ID) {
 		for _, id := range o.Images.IDs {
-			earlier[id] = true
+			earlier[id] = earlier[id] || o.OneOff == ""
 		}
 	}
 	for _, n := range found {

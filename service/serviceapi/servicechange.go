@@ -35,6 +35,7 @@ type UpdateRequest struct {
 	RegistryAuthFrom string // "spec" or "previous-spec"; no effect, as a service keeps the credentials of both
 	Rollback         bool   // return to the previous spec and ignore Spec
 	To               string // with Rollback: the revision to return to, by number or name
+	SkipBefore       bool   // the command of api.BeforeLabel does not run
 }
 
 // change is a change of one service, with what is known of it beyond the cluster's state.
@@ -282,7 +283,7 @@ func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change,
 		s.Followed = nil
 	}
 	s.CanaryBase = canaryBase(&tx.View, s, old)
-	if err := UpdateRevision(tx, s, ch.answers.images); err != nil {
+	if err := setRevision(tx, s, ch.answers.images); err != nil {
 		return err
 	}
 	starts := false // a run of a job
@@ -290,6 +291,9 @@ func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change,
 		starts = recordUpdate(s, old, ch.Rollback, w.message, now)
 	} else if api.Job(s.Spec.Mode) {
 		s.JobStatus = &swarm.JobStatus{LastExecution: now.UTC()}
+	}
+	if err := hold(c, tx, s, old, ch); err != nil {
+		return err
 	}
 	s.SetRegistryAuths(admission.Credentials(&tx.View, old, &s.Spec, ch.RegistryAuth)) // keeps those of the previous spec, too
 	if err := ch.answers.admitted.Record(tx, s); err != nil {

@@ -26,7 +26,7 @@ func serviceStatus(v *store.View, s *api.Service) *swarm.ServiceStatus {
 	}
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		last := specs.InRun(s, t)
-		if api.Job(mode) && !last && (t.Iteration == nil || !lasting[*t.Iteration]) {
+		if t.OneOff != nil || api.Job(mode) && !last && (t.Iteration == nil || !lasting[*t.Iteration]) {
 			continue
 		}
 		switch t.Status.State {

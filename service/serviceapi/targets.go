@@ -34,7 +34,7 @@ func Targets(c *control.Control, from netip.Addr) []api.TargetGroup {
 		}
 		for t := range v.Tasks.By(store.ByService, s.ID) {
 			n, ok := v.Nodes.Get(t.NodeID)
-			if !ok || t.DesiredState != swarm.TaskStateRunning || api.Terminal(t.Status.State) {
+			if !ok || t.OneOff != nil || t.DesiredState != swarm.TaskStateRunning || api.Terminal(t.Status.State) {
 				continue
 			}
 			labels := map[string]string{

@@ -38,7 +38,7 @@ var hostname = regexp.MustCompile(`^[A-Za-z0-9](?:[-._]*[A-Za-z0-9]+)*\.?$`)
 // fields are errors: none is ignored.
 func validateSpec(s *swarm.ServiceSpec) error {
 	for _, check := range []func(*swarm.ServiceSpec) error{
-		validateName, validateAutoscale, validateSettings, routeapi.Validate, validateMode, validateExclusive, validateFollow, validateSize,
+		validateName, validateAutoscale, validateSettings, routeapi.Validate, validateMode, validateExclusive, validateBefore, validateFollow, validateSize,
 		func(s *swarm.ServiceSpec) error { return validateTask(&s.TaskTemplate) },
 		validateHostname,
 		func(s *swarm.ServiceSpec) error { return validateUpdate("update", s.UpdateConfig) },

@@ -111,7 +111,7 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 		}
 	}
 	for k, t := range old {
-		if (!replaced[k] || t.Iteration != nil) && waiting == "" { // the next run of a job does not replace this one
+		if (!replaced[k] || t.RunsOnce()) && waiting == "" { // the next run of a job does not replace this one
 			waiting = p.taskName(t) + " still runs on " + p.NodeName(op.From)
 		}
 	}

@@ -93,7 +93,7 @@ func missingConfig(n *api.Network, format string, args ...any) error {
 // engine resolves them among the containers of this node. A task on a network of the
 // cluster has none there: they would hide the service's other tasks.
 func nodeLocalAliases(a *api.Assignment, networkID string) []string {
-	if len(a.Task.Networks) > 0 {
+	if len(a.Task.Networks) > 0 || a.Task.OneOff != nil {
 		return nil
 	}
 	names := []string{a.Revision.Spec.Name}

@@ -138,6 +138,10 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 		SecurityOpt:    securityOptions(cs.Privileges),
 		ExtraHosts:     extraHosts(cs.Hosts),
 	}
+	if o := t.OneOff; o != nil {
+		c.config.StdinOnce = cs.OpenStdin // the end of its client's input is the end of its own
+		c.host.ConsoleSize = [2]uint{o.Size.Height, o.Size.Width}
+	}
 	if d := cs.DNSConfig; d != nil {
 		c.host.DNS, c.host.DNSSearch, c.host.DNSOptions = d.Nameservers, d.Search, d.Options
 	}
