@@ -22,6 +22,9 @@ import (
 // exitUnknown means that the command's exit code is unknown. Docker, too, uses 125 for its own failures.
 const exitUnknown = 125
 
+// exitInterrupted is what shells report after Ctrl-C.
+const exitInterrupted = 130
+
 // ExecCommand is "shoal exec".
 func ExecCommand() command.Spec {
 	return command.Spec{
@@ -70,9 +73,7 @@ type execution struct {
 
 func (x *execution) run(ctx context.Context, task string) error {
 	if x.raw() {
-		if size, err := term.GetWinsize(x.fd); err == nil {
-			x.options.Size = api.Size{Height: uint(size.Height), Width: uint(size.Width)}
-		}
+		x.options.Size = x.size()
 	}
 	body, to := io.Pipe()
 	x.to = to
@@ -83,19 +84,32 @@ func (x *execution) run(ctx context.Context, task string) error {
 		return err
 	}
 	defer response.Body.Close()
-	if x.raw() {
-		state, err := term.SetRawTerminal(x.fd)
-		if err != nil {
-			return fmt.Errorf("switch the terminal to raw mode: %w", err)
-		}
-		defer func() { _ = term.RestoreTerminal(x.fd, state) }()
-		defer command.OnResize(x.fd, x.resize)()
+	restore, err := x.takeTerminal()
+	if err != nil {
+		return err
 	}
+	defer restore()
 	if x.options.Stdin {
 		// A read from a terminal cannot be interrupted; it ends with this process.
-		go x.feed()
+		go x.feed(nil)
 	}
 	return x.show(ctx, response.Body)
+}
+
+// takeTerminal gives the command the local terminal, if it asks for one, until restore is called.
+func (x *execution) takeTerminal() (restore func(), err error) {
+	if !x.raw() {
+		return func() {}, nil
+	}
+	state, err := term.SetRawTerminal(x.fd)
+	if err != nil {
+		return nil, fmt.Errorf("switch the terminal to raw mode: %w", err)
+	}
+	stop := command.OnResize(x.fd, x.resize)
+	return func() {
+		stop()
+		_ = term.RestoreTerminal(x.fd, state)
+	}, nil
 }
 
 // raw reports whether the command gets the local terminal in raw mode.
@@ -108,11 +122,15 @@ func (x *execution) Write(p []byte) (int, error) {
 	return x.to.Write(p)
 }
 
-// feed sends stdin until it ends. It ignores write errors, as show reports the command's end.
-func (x *execution) feed() {
+// feed sends stdin until it ends. It ignores write errors, as show reports the command's end. Each
+// frame waits for room in window, unless that is nil.
+func (x *execution) feed(window chan<- struct{}) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := x.In.Read(buf)
+		if n > 0 && window != nil {
+			window <- struct{}{}
+		}
 		if n > 0 && api.WriteFrame(x, api.FrameStdin, buf[:n]) != nil {
 			return
 		}
@@ -124,9 +142,18 @@ func (x *execution) feed() {
 }
 
 func (x *execution) resize() {
-	if size, err := term.GetWinsize(x.fd); err == nil {
-		_ = api.WriteFrameJSON(x, api.FrameSize, api.Size{Height: uint(size.Height), Width: uint(size.Width)})
+	if size := x.size(); size != (api.Size{}) {
+		_ = api.WriteFrameJSON(x, api.FrameSize, size)
 	}
+}
+
+// size returns that of the local terminal; zero if it is unknown.
+func (x *execution) size() api.Size {
+	size, err := term.GetWinsize(x.fd)
+	if err != nil {
+		return api.Size{}
+	}
+	return api.Size{Height: uint(size.Height), Width: uint(size.Width)}
 }
 
 // show prints the command's output and returns its exit code as an error.
@@ -135,7 +162,7 @@ func (x *execution) show(ctx context.Context, from io.Reader) error {
 		kind, payload, err := api.ReadFrame(from)
 		switch {
 		case ctx.Err() != nil:
-			return command.ExitError{Code: 130, Msg: ""} // interrupted
+			return command.ExitError{Code: exitInterrupted}
 		case err != nil:
 			return command.ExitError{Code: exitUnknown, Msg: "the connection was lost: how the command ended is not known"}
 		}

@@ -38,6 +38,9 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 	if err := json.Unmarshal(raw, &opts); err != nil {
 		return badJSON(err)
 	}
+	if opts.Attach {
+		return invalid("field Attach: clients cannot connect to the command of a task; read its logs")
+	}
 	if len(opts.Cmd) == 0 || opts.Cmd[0] == "" {
 		return invalid("No exec command specified")
 	}

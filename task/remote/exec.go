@@ -29,6 +29,9 @@ func (n *Node) exec(ctx context.Context, args json.RawMessage, in io.ReadCloser,
 	if err := json.Unmarshal(args, &a); err != nil {
 		return err
 	}
+	if a.Options.Attach {
+		return n.attach(ctx, a, in, w)
+	}
 	x, err := n.Engine.Exec(ctx, a.TaskID, a.Options)
 	if err != nil {
 		return err

@@ -1,0 +1,17 @@
+//go:build !windows
+
+package service
+
+import (
+	"os"
+	"syscall"
+)
+
+// passedSignals returns the signals that "shoal run" passes on, with their names: the numbers differ
+// between systems.
+func passedSignals() map[os.Signal]string {
+	return map[os.Signal]string{
+		syscall.SIGHUP: "HUP", syscall.SIGINT: "INT", syscall.SIGQUIT: "QUIT", syscall.SIGTERM: "TERM",
+		syscall.SIGUSR1: "USR1", syscall.SIGUSR2: "USR2", syscall.SIGALRM: "ALRM",
+	}
+}
