@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
 )
 
 // Observation is the state of a service at one moment.
@@ -57,6 +59,13 @@ func (w *Watch) Observe(o Observation, now time.Time) (f Frame, done bool, err e
 		return w.scheduled(f, o.Service.UpdateStatus)
 	}
 	w.ran = f.job
+	if api.BeforeRuns(o.Service.UpdateStatus) {
+		w.since = time.Time{}
+		return Frame{Overall: []string{"overall progress: " + o.Service.UpdateStatus.Message}}, false, nil
+	}
+	if task, why := api.BeforeFailure(o.Service.UpdateStatus); task != "" {
+		return Frame{Overall: []string{"overall progress: " + api.BeforeLabel + " failed"}}, true, w.beforeFailed(o.Service.UpdateStatus, why)
+	}
 
 	if u := o.Service.UpdateStatus; u != nil {
 		switch u.State {
@@ -139,6 +148,14 @@ func (w *Watch) Observe(o Observation, now time.Time) (f Frame, done bool, err e
 		f.Remaining = time.Duration(math.Ceil(remaining.Seconds())) * time.Second
 	}
 	return f, false, nil
+}
+
+// beforeFailed returns the error of an update whose command has failed.
+func (w *Watch) beforeFailed(u *swarm.UpdateStatus, why string) error {
+	if w.rollback = !api.BeforeStuck(u); w.rollback {
+		return fmt.Errorf("%s failed, and the service has its earlier spec again: %s", api.BeforeLabel, why)
+	}
+	return fmt.Errorf("%s failed, and no task gets this spec until 'shoal service update %s' has tried it again: %s", api.BeforeLabel, w.name, why)
 }
 
 // atWork reports whether an update or rollback is in progress, which reports its own result.

@@ -19,6 +19,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/internal/api"
 	"shoal/internal/visible"
 )
 
@@ -219,7 +220,7 @@ func (n *logNames) prefix(serviceID, nodeID, taskID string) string {
 	}
 	slot, known := "0", false
 	if task, _, err := n.cli.Client.TaskInspectWithRaw(n.ctx, taskID); err == nil {
-		slot, known = strconv.Itoa(task.Slot), true
+		slot, known = cmp.Or(task.Labels[api.OneOffLabel], strconv.Itoa(task.Slot)), true
 		if nodeID == "" {
 			nodeID = task.NodeID
 		}

@@ -79,6 +79,9 @@ func (r *Resolver) Node(ctx context.Context, id string) string {
 // Task returns a task's name: service.slot, or service.node for global services.
 func (r *Resolver) Task(ctx context.Context, t swarm.Task) string {
 	name := r.service(ctx, t.ServiceID)
+	if kind := t.Labels[api.OneOffLabel]; kind != "" {
+		return name + "." + kind
+	}
 	if t.Slot != 0 {
 		return fmt.Sprintf("%s.%d", name, t.Slot)
 	}

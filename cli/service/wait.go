@@ -60,7 +60,7 @@ func waitWith(ctx context.Context, cli *command.CLI, id, name string, quiet bool
 				if result == nil {
 					WarnOfPorts(ctx, cli, seen.Service)
 				}
-				return result
+				return withBeforeOutput(ctx, cli, seen.Service.UpdateStatus, result)
 			}
 			stuck = progress.Since(stuck, !watch.Converged() && progress.LacksNode(seen), answered)
 			if !stuck.IsZero() && answered.Sub(stuck) >= progress.UnplaceableFor {

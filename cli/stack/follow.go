@@ -58,7 +58,10 @@ func newFollower(service compose.Service, a applied, known map[string]bool) *fol
 
 // see evaluates one observation of the service.
 func (f *follower) see(o progress.Observation, now time.Time) {
-	if u := o.Service.UpdateStatus; u != nil && !progress.Scheduled(o.Service) && f.stale(u) {
+	if api.BeforeRuns(o.Service.UpdateStatus) { // also that of an earlier deployment decides whether the file's spec stays
+		f.applied.changed, f.applied.before = true, nil
+	}
+	if u := o.Service.UpdateStatus; u != nil && !api.BeforeStuck(u) && !progress.Scheduled(o.Service) && f.stale(u) {
 		o.Service.UpdateStatus = nil
 	}
 	var done bool
@@ -68,7 +71,10 @@ func (f *follower) see(o progress.Observation, now time.Time) {
 	counts := f.tally(o, now)
 	u := o.Service.UpdateStatus
 	stuck := f.unplaceable() && now.Sub(f.stuck) >= progress.UnplaceableFor
+	before, _ := api.BeforeFailure(u)
 	switch {
+	case err != nil && before != "" && f.watch.RolledBack():
+		f.end(command.ExitRolledBack, err.Error())
 	case err != nil:
 		f.end(command.ExitFailed, err.Error())
 	case done && f.watch.RolledBack():

@@ -1,23 +1,19 @@
 package stack
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/pkg/stdcopy"
-
 	"shoal/cli/command"
 	"shoal/cli/service"
+	"shoal/internal/api"
 )
 
 // lastLines is how many log lines of a failed task are shown.
-const lastLines = "10"
+const lastLines = 10
 
 // report returns an error about the services that have not converged, with the exit code.
 func (w *watch) report(ctx context.Context, timedOut bool) error {
@@ -74,25 +70,9 @@ func (w *watch) culprit(ctx context.Context, f *follower) []string {
 		text += " on " + names.Node(ctx, t.NodeID)
 	}
 	lines := []string{fmt.Sprintf("%s is %s: %s", text, t.Status.State, cmp.Or(t.Status.Err, t.Status.Message))}
-	if t.NodeID == "" || t.Status.ContainerStatus == nil || t.Status.ContainerStatus.ContainerID == "" {
-		return lines
+	most := lastLines
+	if t.Labels[api.OneOffLabel] != "" {
+		most = service.BeforeLines
 	}
-	body, err := w.Client.TaskLogs(ctx, t.ID, container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: lastLines})
-	if err != nil {
-		return append(lines, fmt.Sprintf("  its log cannot be read: %v", err))
-	}
-	defer body.Close()
-	var log bytes.Buffer
-	if service.UsesTTY(t.Spec) {
-		_, err = io.Copy(&log, body)
-	} else {
-		_, err = stdcopy.StdCopy(&log, &log, body)
-	}
-	if err != nil && log.Len() == 0 {
-		return append(lines, fmt.Sprintf("  its log cannot be read: %v", err))
-	}
-	for line := range strings.Lines(log.String()) {
-		lines = append(lines, "  | "+strings.TrimRight(line, "\r\n"))
-	}
-	return lines
+	return append(lines, service.LastOutput(ctx, w.deployment.CLI, *t, most)...)
 }
