@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"shoal/internal/access"
@@ -169,9 +170,35 @@ func (s *server) forwardStream(w http.ResponseWriter, r *request, route *route) 
 			return err
 		}
 	}
+	if r.control == nil {
+		defer interruptibleBody(w, r)()
+	}
 	err := s.tryLeader(w, r, route)
 	if notApplied(err) && callerOf(r.Context()).way == fromManager {
 		w.Header().Set(undoneHeader, "true")
 	}
 	return err
+}
+
+// interruptibleBody gives a request a body that can be closed while it is read. With the server's own, a proxy
+// that has lost the leader waits for the client's next byte, and the client for the proxy's. done ends the
+// reading.
+func interruptibleBody(w http.ResponseWriter, r *request) (done func()) {
+	from, copied := r.Body, make(chan struct{})
+	body, to := io.Pipe()
+	r.Body = body
+	var ended atomic.Bool
+	go func() {
+		defer close(copied)
+		_, err := io.Copy(to, from)
+		ended.Store(true)
+		_ = to.CloseWithError(err)
+	}()
+	return func() {
+		_ = body.Close()
+		// A connection whose request is complete may serve the next one, and gets no deadline.
+		if ended.Load() || http.NewResponseController(streaming(w)).SetReadDeadline(time.Now()) == nil {
+			<-copied
+		}
+	}
 }

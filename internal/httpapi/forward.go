@@ -69,6 +69,9 @@ func Proxy(transport http.RoundTripper, base string) http.Handler {
 		ErrorLog:      log.New(io.Discard, "", 0), // the client sees that a stream was cut off
 		Rewrite: func(r *httputil.ProxyRequest) {
 			lowerVersion(r.Out)
+			if body, ok := r.In.Body.(*io.PipeReader); ok && r.Out.Body != nil {
+				r.Out.Body = body // the proxy hides its Close from the transport; see interruptibleBody
+			}
 			if err == nil {
 				r.SetURL(target)
 			}
