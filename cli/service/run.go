@@ -71,7 +71,14 @@ func runContainer(ctx context.Context, cli *command.CLI, in command.Input) (err 
 	if options.TTY && r.terminal {
 		options.Size = r.size()
 	}
-	return r.run(ctx, name, options)
+	path := "/shoal/services/" + url.PathEscape(name) + "/run-like"
+	switch err := cli.Ask(ctx, http.MethodGet, path, nil, nil); {
+	case errdefs.IsNotFound(err) && cli.Ask(ctx, http.MethodGet, "/services/"+url.PathEscape(name), nil, nil) == nil:
+		return errors.New("the managers run an older version of shoal, which cannot run commands like a service: upgrade them")
+	case err != nil:
+		return err
+	}
+	return r.run(ctx, path, options)
 }
 
 // containerRun is the client's side of a command in a container of its own.
@@ -80,7 +87,7 @@ type containerRun struct {
 	started atomic.Bool
 }
 
-func (r *containerRun) run(ctx context.Context, service string, options api.RunOptions) error {
+func (r *containerRun) run(ctx context.Context, path string, options api.RunOptions) error {
 	// Once the command runs, it decides what an interrupt means.
 	request, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -104,21 +111,15 @@ func (r *containerRun) run(ctx context.Context, service string, options api.RunO
 		_ = api.WriteFrameJSON(r, api.FrameOptions, options) // blocks until Send reads the pipe
 		r.passOn(request, signals, cancel)
 	}()
-	response, err := r.Send(request, http.MethodPost, "/shoal/services/"+url.PathEscape(service)+"/run-like", "", body)
+	response, err := r.Send(request, http.MethodPost, path, "", body)
 	switch {
 	case request.Err() != nil:
 		return command.ExitError{Code: exitInterrupted}
-	case errdefs.IsNotFound(err) && r.hasService(request, service):
-		return errors.New("the managers run an older version of shoal, which cannot run commands like a service: upgrade them")
 	case err != nil:
 		return err
 	}
 	defer response.Body.Close()
 	return r.show(request, response.Body)
-}
-
-func (r *containerRun) hasService(ctx context.Context, name string) bool {
-	return r.Ask(ctx, http.MethodGet, "/services/"+url.PathEscape(name), nil, nil) == nil
 }
 
 // passOn sends signals to the command. Before it runs, they end the request.

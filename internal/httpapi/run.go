@@ -24,6 +24,7 @@ import (
 func (s *server) runRoutes() routes.Table[who, where, handler] {
 	on := routes.On[who, where, handler]
 	return routes.Table[who, where, handler]{
+		on("GET", "/shoal/services/{id}/run-like", may(access.Read, access.Services), managers, s.runLikeKnown),
 		on("POST", "/shoal/services/{id}/run-like", may(access.Create, access.Services), managersLive, s.runLike),
 	}
 }
@@ -34,6 +35,16 @@ const (
 	// runStatusWait is how long a node may take to report the end of a command whose output has ended.
 	runStatusWait = 30 * time.Second
 )
+
+// runLikeKnown tells a client that the leader has runLike, and the service. Daemons without a route read a
+// request to its end before they refuse it, and a stream has none.
+func (s *server) runLikeKnown(w http.ResponseWriter, r *request) error {
+	if _, err := control.FindService(r.control.Visible(), r.vars["id"]); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
 
 // runLike runs a command in a container like those of a service, and copies frames in both directions
 // until it ends or the client disconnects. Its task lasts as long as the request.

@@ -38,6 +38,9 @@ func History(c *control.Control, ref string) ([]api.RevisionSummary, error) {
 			Number: r.Number, Name: revisionName(r), Current: r.ID == s.Revision,
 			From: r.From, Changes: r.Changes, Tasks: tasks[r.ID], CreatedAt: r.CreatedAt,
 		}
+		if service.Unprepared(s, r) {
+			sum.Changes = append(slices.Clone(sum.Changes), api.BeforeLabel+" has not succeeded")
+		}
 		if spec := r.Spec.TaskTemplate.ContainerSpec; spec != nil {
 			sum.Image = spec.Image
 		}

@@ -36,7 +36,7 @@ func LogSources(c *control.Control, serviceID string) (sources []LogSource, exis
 	var tasks []*api.Task
 	for t := range v.Tasks.By(store.ByService, serviceID) {
 		if t.OneOff != nil && t.OneOff.Kind == api.OneOffRun {
-			continue // its output is its client's, and may come from a terminal
+			continue // only its client gets its output
 		}
 		in := slot{t.Slot, t.Home}
 		if t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady {

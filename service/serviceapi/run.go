@@ -82,6 +82,8 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 		own := api.OneOff{Kind: api.OneOffRun, Until: c.Now().Add(RunLease).UTC(), Size: o.Size, Scope: c.Grant().Scope(service.StackOf(&tx.View, s.Spec.Labels))}
 		var r *api.Revision
 		r, t = service.NewOneOff(s.ID, spec, images, own, c.Now().UTC())
+		// The output is the client's alone, and may be a dump of any size.
+		r.Spec.TaskTemplate.LogDriver = &swarm.Driver{Name: "none"}
 		if err := c.MayReach(&tx.View, &api.Service{Meta: s.Meta, Spec: r.Spec}); err != nil {
 			return err
 		}
