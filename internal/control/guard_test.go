@@ -19,6 +19,7 @@ func TestRequestsAreGuarded(t *testing.T) {
 		"service/fileapi/files.go":          "chunks, which nobody sees before their secret exists",
 		"service/serviceapi/check.go":       "a cluster that exists only for a check",
 		"service/serviceapi/follow.go":      "why a service cannot follow its image",
+		"service/serviceapi/run.go":         "the start, lease and end of a command that was allowed",
 		"internal/alert/watch.go":           "the messages of receivers",
 	}
 	found := 0

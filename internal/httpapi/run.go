@@ -49,6 +49,9 @@ func (s *server) runLikeKnown(w http.ResponseWriter, r *request) error {
 // runLike runs a command in a container like those of a service, and copies frames in both directions
 // until it ends or the client disconnects. Its task lasts as long as the request.
 func (s *server) runLike(w http.ResponseWriter, r *request) error {
+	if _, err := control.FindService(r.control.Visible(), r.vars["id"]); err != nil {
+		return err
+	}
 	kind, raw, err := api.ReadFrame(r.Body)
 	var opts api.RunOptions
 	switch {

@@ -1,0 +1,30 @@
+package progress
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+)
+
+// TestWatchWaitsForBefore uses a service without replicas, which otherwise converges at once.
+func TestWatchWaitsForBefore(t *testing.T) {
+	for state, rolledBack := range map[swarm.UpdateState]bool{swarm.UpdateStateRollbackCompleted: true, swarm.UpdateStatePaused: false} {
+		var o Observation
+		o.Service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64)}
+		o.Service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, Message: api.BeforeWaits}
+		w, now := NewWatch("web"), time.Now()
+		for _, at := range []time.Time{now, now.Add(time.Hour)} {
+			if _, done, err := w.Observe(o, at); done || err != nil || w.Converged() {
+				t.Fatalf("while the command runs: done %v, %v", done, err)
+			}
+		}
+		o.Service.UpdateStatus = &swarm.UpdateStatus{State: state, Message: "due to task t1" + api.BeforeFailed + "exit 3"}
+		if _, done, err := w.Observe(o, now); !done || err == nil || !strings.HasSuffix(err.Error(), ": exit 3") || w.RolledBack() != rolledBack {
+			t.Errorf("%s: done %v, rolled back %v, %v", state, done, w.RolledBack(), err)
+		}
+	}
+}
