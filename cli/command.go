@@ -34,6 +34,7 @@ func (s *invocation) commands() *cli.Command {
 			s.commandGroup("node", "Manage Swarm nodes", node.Commands()),
 			s.commandGroup("service", "Manage Swarm services", service.Commands()),
 			s.newCommand("shoal", service.ExecCommand()),
+			s.newCommand("shoal", service.RunCommand()),
 			s.commandGroup("secret", "Manage Swarm secrets", file.SecretCommands()),
 			s.commandGroup("config", "Manage Swarm configs", file.ConfigCommands()),
 			s.commandGroup("http", "Show the HTTP routes of services", network.HTTPCommands()),

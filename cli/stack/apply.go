@@ -63,7 +63,7 @@ func (d *deployment) apply(ctx context.Context, svc compose.Service) (applied, e
 			return "", errors.New("somebody else has changed it; look at \"shoal stack plan\" again")
 		}
 		next, note := compose.Keep(spec, now.Spec)
-		out = applied{id: now.ID, before: now.UpdateStatus, changed: len(compose.Differences(now.Spec, next)) > 0}
+		out = applied{id: now.ID, before: now.UpdateStatus, changed: len(compose.Differences(now.Spec, next)) > 0 || api.BeforeStuck(now.UpdateStatus)}
 		text := fmt.Sprintf("Updating service %s (id: %s)", spec.Name, now.ID)
 		if !out.changed && !d.auth {
 			return text + ": nothing to change", nil
