@@ -27,7 +27,14 @@ func TestFormats(t *testing.T) {
 		"receiver-words": []ReceiverType{ReceiverType(KindReceiver), ReceiverSlack, ReceiverMatrix, ReceiverNtfy, ReceiverEmail, ReceiverWebhook},
 		"git-stack":      new(GitStack), "hook": new(Hook),
 		"git-words": []GitState{GitState(KindGitStack), GitState(KindHook), GitDeploying, GitDeployed, GitRefused, GitFailed},
+		"stack-preview": new(StackPreview), "release": new(Release),
+		"release-words": []ReleaseResult{
+			ReleaseResult(KindStackPreview), ReleaseDeploying, ReleaseSucceeded, ReleaseFailed, ReleaseRolledBack, ReleaseUnplaceable, ReleaseTimedOut, ReleaseUnfinished, ReleaseConverging,
+		},
+		"one-off-words": []OneOffKind{OneOffBefore, OneOffRun},
 		// Exchanged with clients.
+		"deployment": new(Deployment), "stack-rollback": new(Rollback), "stack-rollback-step": new(RollbackStep), "stack-preview-request": new(StackPreviewRequest), "run-options": new(RunOptions),
+		"build-question": new(BuildQuestion), "build-plan": new(BuildPlan), "build-request": new(BuildRequest), "build-file": new(BuildFile), "build-result": new(BuildResult),
 		"git-status": new(GitStatus), "hook-summary": new(HookSummary), "hook-result": new(HookResult), "hook-words": []HookState{HookAccepted, HookSucceeded, HookFailed, HookTimedOut},
 		"receiver-request": new(ReceiverRequest), "receiver-summary": new(ReceiverSummary),
 		"volume-status": new(VolumeStatus), "volume-move": new(VolumeMove), "volume-change": new(VolumeChange), "backup-request": new(BackupRequest), "started": new(Started),

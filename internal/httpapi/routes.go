@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -93,7 +92,7 @@ type request struct {
 // table returns all endpoints that shoal handles.
 func (s *server) table() routes.Table[who, where, handler] {
 	on := routes.On[who, where, handler]
-	return slices.Concat(s.runRoutes(), routes.Table[who, where, handler]{
+	return routes.Table[who, where, handler]{
 		on("GET", "/_ping", anybody(), anyNode, s.ping),
 		on("HEAD", "/_ping", anybody(), anyNode, s.ping),
 		on("GET", "/version", may(access.Read, access.Cluster), anyNode, s.getVersion),
@@ -219,6 +218,8 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("GET", "/shoal/services/{id}/history", may(access.Read, access.Services), managers, find(serviceapi.History)),
 		on("GET", "/shoal/services/{id}/runs", may(access.Read, access.Services), managers, find(serviceapi.Runs)),
 		on("POST", "/shoal/services/{id}/run", may(access.Update, access.Services), managers, act(serviceapi.Run)),
+		on("GET", "/shoal/services/{id}/run-like", may(access.Read, access.Services), managers, s.runLikeKnown),
+		on("POST", "/shoal/services/{id}/run-like", may(access.Create, access.Services), managersLive, s.runLike),
 		on("POST", "/shoal/services/{id}/rollback", may(access.Update, access.Services), managers, s.serviceRollback),
 		on("POST", "/shoal/services/{id}/promote", may(access.Update, access.Services), managers, s.servicePromote),
 		on("GET", "/shoal/tasks/{id}/output", may(access.Read, access.Services), managers, s.taskOutput),
@@ -262,7 +263,7 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("GET", "/system/df", may(access.Read, access.Engine), anyNode, s.passWithNetworks),
 		on("POST", "/containers/create", may(access.Create, access.Engine), anyNode, s.containerCreate),
 		on("", "/{rest...}", asEngine(), anyNode, s.passToEngine),
-	})
+	}
 }
 
 // dispatch finds the endpoint and checks its access rule. Like the engine, it uses the

@@ -93,7 +93,7 @@ func ofServices(v *store.View, h *api.Hook, called time.Time, problem string) (r
 // outdated reports whether a service has tasks that an update is about to replace.
 func outdated(v *store.View, s *api.Service) bool {
 	for t := range v.Tasks.By(store.ByService, s.ID) {
-		if t.Revision != s.Revision && t.DesiredState == swarm.TaskStateRunning && !api.Terminal(t.Status.State) {
+		if t.OneOff == nil && t.Revision != s.Revision && t.DesiredState == swarm.TaskStateRunning && !api.Terminal(t.Status.State) {
 			return true
 		}
 	}

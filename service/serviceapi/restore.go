@@ -27,7 +27,7 @@ func Restore(ctx context.Context, c *control.Control, old *api.Service, to Resto
 	// Every other image counts as outdated: a node that cannot get the right one must not run a later build.
 	to.Images.Since = c.Now().UTC()
 	ch := newService(to.Spec, to.RegistryAuth)
-	if ch.restored = &to; old != nil {
+	if ch.restored, ch.SkipBefore = &to, true; old != nil {
 		ch.id, ch.ref, ch.Version = old.ID, old.ID, old.Version
 	}
 	return ch.id, changeService(ctx, c, ch)
@@ -37,10 +37,10 @@ func Restore(ctx context.Context, c *control.Control, old *api.Service, to Resto
 func (ch *change) updateRevision(tx *store.Tx, s *api.Service) error {
 	// A policy may have added a digest.
 	if ch.restored == nil || len(ch.restored.Images.IDs) == 0 || specs.ImageOf(&s.Spec) != specs.ImageOf(&ch.restored.Spec) {
-		return UpdateRevision(tx, s, ch.answers.images)
+		return setRevision(tx, s, ch.answers.images)
 	}
 	before := s.Revision
-	if err := UpdateRevision(tx, s, admission.NodeImages{}); err != nil {
+	if err := setRevision(tx, s, admission.NodeImages{}); err != nil {
 		return err
 	}
 	r, _ := tx.Revisions.Get(s.Revision)
@@ -57,7 +57,7 @@ func (ch *change) updateRevision(tx *store.Tx, s *api.Service) error {
 	r = api.Clone(r)
 	r.Images, r.Like = ch.restored.Images, ""
 	for o := range tx.Revisions.By(store.ByService, s.ID) {
-		if o.ID != r.ID && slices.Equal(o.Images.IDs, r.Images.IDs) && specs.SameButPlacement(&o.Spec, &r.Spec) {
+		if o.ID != r.ID && o.OneOff == "" && slices.Equal(o.Images.IDs, r.Images.IDs) && specs.SameButPlacement(&o.Spec, &r.Spec) {
 			r.Like = o.First() // tasks that an update has not reached stay
 		}
 	}
