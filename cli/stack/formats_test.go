@@ -8,5 +8,8 @@ import (
 
 // TestFormats pins the fields that --format templates can use.
 func TestFormats(t *testing.T) {
-	golden.Check(t, map[string]any{"quotas": quotaTable(nil).Headers, "stacks": table(nil, nil, nil).Headers, "plan": new(Plan)})
+	golden.Check(t, map[string]any{
+		"quotas": quotaTable(nil).Headers, "stacks": table(nil, nil, nil).Headers, "plan": new(Plan),
+		"releases": historyTable(nil, false).Headers, "variables": variableTable(nil).Headers,
+	})
 }

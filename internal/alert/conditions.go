@@ -27,6 +27,8 @@ const (
 	kindWaiting     = "waiting"
 	kindUpdate      = "update"
 	kindFollow      = "follow"
+	kindCommit      = "commit"
+	kindRepository  = "repository"
 	kindJob         = "job"
 	kindNode        = "node"
 	kindDisk        = "disk"
@@ -45,7 +47,7 @@ const (
 	nodeGrace = 30 * time.Second
 	waitGrace = 2 * time.Minute
 	copyGrace = 5 * time.Minute
-	// followGrace outlasts the outages and limits of registries.
+	// followGrace outlasts the outages and limits of registries and repositories.
 	followGrace = time.Hour
 	// failoverShown is how long a failover is news.
 	failoverShown = time.Hour
@@ -81,6 +83,9 @@ func conditions(f facts) (all []condition) {
 		if name := s.Spec.Name; s.Followed != nil && s.Followed.Problem != "" {
 			all = append(all, condition{Alert: alert(kindFollow, name, "service "+name+" cannot follow its image", s.Followed.Problem, "explain "+name), grace: followGrace})
 		}
+	}
+	for g := range f.view.GitStacks.All() {
+		all = append(all, ofRepository(g)...)
 	}
 	for n := range f.view.Nodes.All() {
 		all = append(all, f.ofNode(n)...)
@@ -192,6 +197,23 @@ func ofUpdate(s *api.Service) []condition {
 	}
 	c.Occasion = u.StartedAt.UTC().Format(time.RFC3339Nano)
 	return []condition{c}
+}
+
+func ofRepository(g *api.GitStack) (all []condition) {
+	name, look := g.Stack, "stack status "+g.Stack
+	if g.Problem != "" {
+		all = append(all, condition{Alert: alert(kindRepository, name, "the repository of stack "+name+" cannot be read", g.Problem, look), grace: followGrace})
+	}
+	switch d := g.Last; {
+	case d == nil || d.State == api.GitDeployed:
+	case d.State == api.GitDeploying:
+		all = append(all, condition{Alert: api.Alert{Kind: kindCommit, Name: name}, lingers: true}) // the next attempt is under way
+	default:
+		c := condition{Alert: alert(kindCommit, name, "stack "+name+" does not run its newest commit", d.String(), look)}
+		c.Occasion = d.Commit
+		all = append(all, c)
+	}
+	return all
 }
 
 func (f facts) ofNode(n *api.Node) (all []condition) {

@@ -300,3 +300,24 @@ func TestManyAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestCommits(t *testing.T) {
+	inWorld(t, func(w *world) {
+		stack := func(commit string, state api.GitState, problem string) {
+			g := &api.GitStack{Meta: api.Meta{ID: "g"}, GitSpec: api.GitSpec{Stack: "shop"}, Problem: problem, Last: &api.GitDeployment{Commit: commit, State: state}}
+			if old, ok := w.View().GitStacks.Get("g"); ok {
+				g.Meta = old.Meta
+			}
+			w.Put(g)
+		}
+		stack("a", api.GitDeploying, "")
+		w.expect(time.Minute)
+		stack("a", api.GitRefused, "")
+		w.expect(time.Minute, "+commit shop")
+		stack("b", api.GitDeploying, "")
+		w.expect(10 * time.Minute)
+		stack("b", api.GitDeployed, "connection refused")
+		w.expect(50*time.Minute, "-commit shop")
+		w.expect(15*time.Minute, "+repository shop")
+	})
+}

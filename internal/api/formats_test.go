@@ -26,7 +26,7 @@ func TestFormats(t *testing.T) {
 		"receiver":       new(Receiver),
 		"receiver-words": []ReceiverType{ReceiverType(KindReceiver), ReceiverSlack, ReceiverMatrix, ReceiverNtfy, ReceiverEmail, ReceiverWebhook},
 		"git-stack":      new(GitStack), "hook": new(Hook),
-		"git-words": []GitState{GitState(KindGitStack), GitState(KindHook), GitDeploying, GitDeployed, GitRefused, GitFailed},
+		"git-words":     []GitState{GitState(KindGitStack), GitState(KindHook), GitDeploying, GitDeployed, GitRefused, GitFailed},
 		"stack-preview": new(StackPreview), "release": new(Release),
 		"release-words": []ReleaseResult{
 			ReleaseResult(KindStackPreview), ReleaseDeploying, ReleaseSucceeded, ReleaseFailed, ReleaseRolledBack, ReleaseUnplaceable, ReleaseTimedOut, ReleaseUnfinished, ReleaseConverging,

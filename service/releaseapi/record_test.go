@@ -213,7 +213,8 @@ func TestDrift(t *testing.T) {
 		w.Upgraded("node1", true)
 		w.set("web", label(api.FollowLabel, "1.*"), controltest.Image("web:1.0"))
 	})
-	since := w.Now()
+	since := w.now
+	w.now = w.now.Add(time.Second)
 	if got := releaseapi.Drift(w.View(), "shop", since); len(got) > 0 {
 		t.Errorf("drift at once: %v", got)
 	}

@@ -22,6 +22,8 @@ func TestFormats(t *testing.T) {
 		"volume-job-report": new(jobReport),
 		"volume-jobs":       []api.JobKind{api.JobSend, api.JobActivate, api.JobDropCopy, api.JobKeepAsCopy, api.JobSetAside, api.JobDelete, api.JobBackup, api.JobRestore, api.JobListBackup},
 		"file-system-call":  methodFileSystem,
+		"build-calls":       []string{methodBuild, methodContext},
+		"build-context":     new(contextArgs),
 		"access-call":       methodAccess,
 		"disk-call":         methodDisk,
 		"disk":              new(api.NodeDisk),
