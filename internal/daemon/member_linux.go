@@ -25,6 +25,7 @@ import (
 	"shoal/internal/control"
 	"shoal/internal/doctor/collect"
 	"shoal/internal/events"
+	"shoal/internal/git"
 	"shoal/internal/metrics"
 	"shoal/internal/notify"
 	"shoal/internal/policy/facts"
@@ -95,7 +96,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	var m *manager // nil on a worker
 	if c.store != nil {
 		m = newManager(plan, c, rpc.Identify, h.events, h.metrics, log)
-		m.commits = h.newGitLeader(m)
+		m.commits.Dir, m.commits.Deploy = filepath.Join(h.cfg.DataDir, "commits"), h.deployCommit
 	}
 	renewer := ca.NewRenewer(ca.RenewerConfig{
 		Dir: cluster.TLSDir(h.cfg.DataDir), Credentials: plan.Credentials, Key: plan.KeyStore.DataKey(), Own: m.ownCluster(), Log: log,
@@ -241,6 +242,7 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries,
 		Volumes: m.nodes, Builders: m.nodes, Repositories: repositories{}, Transferred: m.volumes.Progress, Log: log,
 	})
+	m.commits = gitapi.Leader{Control: m.control, Every: gitapi.Every, SetStatus: git.SetStatus}
 	m.Manager = membership.NewManager(membership.ManagerConfig{
 		Managers: members, Record: plan.Record, FollowedEpoch: followedEpoch, KeyStore: plan.KeyStore, Control: m.control, Client: p.client, Connected: m.sessions.Connected, Log: log,
 	})
