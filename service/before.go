@@ -54,7 +54,11 @@ func (p *planner) replicas() int {
 func (p *planner) planBefore(t *task) {
 	begun := t.DesiredState == swarm.TaskStateRunning
 	if _, ended := p.commandResult(t); ended || !p.held() || !p.holds(t) && (!begun || t.NodeID == "") {
-		t.stop()
+		if t.NodeID == "" && t.OneOff.Until.IsZero() {
+			t.remove() // no attempt was made
+		} else {
+			t.stop()
+		}
 		return
 	}
 	if p.heldByVolumes(t) || begun || p.service.Settings().Stopped || p.earlierCommand(t) != nil {
@@ -64,6 +68,12 @@ func (p *planner) planBefore(t *task) {
 	n.DesiredState, n.OneOff = swarm.TaskStateRunning, api.Clone(n.OneOff)
 	n.OneOff.Until = p.now.Add(api.BeforeTimeout(p.service.Spec.Labels)).UTC()
 	p.replanAt(n.OneOff.Until)
+}
+
+// awaitsItsTurn reports whether a task is that of a command that may not start yet. It gets no node until it
+// may: it could fail there, and so take back the update of a stopped service, or stop an earlier command.
+func (t *task) awaitsItsTurn() bool {
+	return t.OneOff != nil && t.OneOff.Kind == api.OneOffBefore && t.DesiredState == swarm.TaskStateReady
 }
 
 // earlierCommand returns the task of an earlier update that has to end before another one starts.

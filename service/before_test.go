@@ -201,7 +201,7 @@ func TestBeforeOneAtATime(t *testing.T) {
 		w.expectUpdate(swarm.UpdateStateUpdating, api.BeforeWaits+", which starts when")
 		w.wait(30 * time.Second)
 		w.expectServing(1, "web-1")
-		if w.task(ids[0]).Status.State != swarm.TaskStateComplete || w.task(ids[1]).Status.State != swarm.TaskStateShutdown || !isRunning(w.task(ids[2])) {
+		if _, kept := w.store.View().Tasks.Get(ids[1]); kept || w.task(ids[0]).Status.State != swarm.TaskStateComplete || !isRunning(w.task(ids[2])) {
 			t.Fatalf("after the first%s", w.dump())
 		}
 		w.wait(time.Minute)
@@ -267,5 +267,39 @@ func TestClientRunEndsWithItsLease(t *testing.T) {
 		if v := w.store.View(); v.Tasks.Len() != 3 || v.Revisions.Len() != 1 {
 			t.Errorf("left over: %d revisions%s", v.Revisions.Len(), w.dump())
 		}
+	})
+}
+
+// TestBeforeOutlastsABrokenUpdate checks that an update whose image does not exist stops no command halfway.
+func TestBeforeOutlastsABrokenUpdate(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.fate = commandFate(map[string]string{"v2": "complete 30s", "v3": "reject"})
+		w.create(1, "v1")
+		w.wait(time.Second)
+		first := w.held(func() { w.change("v2") })
+		w.wait(5 * time.Second)
+		second := w.held(func() { w.change("v3") })
+		w.wait(time.Minute)
+		if w.task(first).Status.State != swarm.TaskStateComplete {
+			t.Errorf("the first command has not come to its end%s", w.dump())
+		}
+		w.expectFailure(swarm.UpdateStateRollbackCompleted, second, "No such image")
+	})
+}
+
+// TestBeforeOfStoppedServiceNeedsNoNode has all nodes down for a while, as in the maintenance that a service is stopped for.
+func TestBeforeOfStoppedServiceNeedsNoNode(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.create(1, "v1")
+		w.wait(time.Second)
+		node := w.tasks(nil)[0].NodeID
+		w.held(func() { w.change("v2", func(s *swarm.ServiceSpec) { s.Labels = api.SetStopped(nil, true) }) })
+		w.wait(time.Minute)
+		w.setNode(node, func(n *api.Node) { n.SetStatus(swarm.NodeStatus{State: swarm.NodeStateDown}, time.Now()) })
+		w.wait(time.Hour)
+		if s := w.service(); s.Hold == nil || s.Hold.Failed != "" || s.Revision != "web-2" {
+			t.Errorf("the update is lost: %+v%s", s, w.dump())
+		}
+		w.expectQuiet()
 	})
 }

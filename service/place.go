@@ -22,7 +22,7 @@ func (t *leaderState) allocate(v *store.View, p *planner, failed error) error {
 	t.stopPlanned(p)
 	for _, s := range p.slots {
 		for _, task := range s.wanted() {
-			if task.NodeID != "" || task.over() || p.backingOff(task) {
+			if task.NodeID != "" || task.over() || p.backingOff(task) || task.awaitsItsTurn() {
 				continue
 			}
 			pl, ok := passes[task.Revision]

@@ -102,6 +102,7 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 		case t.NodeID == op.From:
 			old[k] = t
 		case t.NodeID == "" && t.Failures > 0: // in its backoff
+		case t.NodeID == "" && t.OneOff != nil: // it replaces none, and may wait for this move
 		case t.NodeID == "" && t.Status.Err != "" && !strings.HasPrefix(t.Status.Err, scheduler.NoSuitableNode):
 			// It waits for another volume, which cannot move before this one has.
 		case t.Status.State == ready:
