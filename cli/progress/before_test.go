@@ -28,3 +28,12 @@ func TestWatchWaitsForBefore(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainWaitsForCommand(t *testing.T) {
+	task := swarm.Task{ServiceID: "s1", NodeID: "n1", DesiredState: swarm.TaskStateComplete, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
+	task.Labels = map[string]string{api.OneOffLabel: string(api.OneOffBefore)}
+	left := LeftOn("n1", []swarm.Task{task}, map[string]string{"s1": "web"})
+	if len(left) != 1 || left[0] != (Left{"web.before", "its command goes on to its end"}) {
+		t.Errorf("left: %+v", left)
+	}
+}

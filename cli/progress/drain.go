@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/internal/api"
 	"shoal/internal/visible"
 )
 
@@ -73,6 +74,9 @@ func LeftOn(nodeID string, tasks []swarm.Task, services map[string]string) (out 
 
 func taskName(t swarm.Task, services map[string]string) string {
 	name := cmp.Or(services[t.ServiceID], t.ServiceID)
+	if kind := t.Labels[api.OneOffLabel]; kind != "" {
+		return name + "." + kind
+	}
 	if t.Slot == 0 {
 		return name
 	}
@@ -81,6 +85,9 @@ func taskName(t swarm.Task, services map[string]string) string {
 
 // waitsFor returns why a task is still on the node.
 func waitsFor(t swarm.Task, tasks []swarm.Task) string {
+	if t.Labels[api.OneOffLabel] != "" && t.DesiredState == swarm.TaskStateComplete {
+		return "its command goes on to its end"
+	}
 	if t.DesiredState != swarm.TaskStateRunning {
 		return "stopping"
 	}
