@@ -105,13 +105,6 @@ func (s *server) serviceUpdate(w http.ResponseWriter, r *request) error {
 	default:
 		return invalid("unrecognized rollback option %s", rollback)
 	}
-	before, err := r.query("before")
-	if err != nil {
-		return err
-	}
-	if u.SkipBefore = before == "skip"; !u.SkipBefore && before != "" {
-		return invalid("before=%s: must be skip, or left out", before)
-	}
 	if !u.Rollback {
 		stored, err := serviceapi.Get(r.control, r.vars["id"], false)
 		if err != nil {
