@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/mount"
@@ -165,6 +166,27 @@ func TestCanaryRunsBeforeOnce(t *testing.T) {
 	succeed(w, canary.ID)
 	if err := serviceapi.Promote(t.Context(), w.Control, stable.ID, canary.ID); err != nil || w.Service(stable.ID).Hold != nil || w.Service(stable.ID).Revision == stable.Revision {
 		t.Errorf("promotion: %v, %+v", err, w.Service(stable.ID))
+	}
+}
+
+func TestCanaryIsTriedAfterItsCommand(t *testing.T) {
+	w := upgradedWorld(t)
+	w.Canaries = noFigures{}
+	stable := succeed(w, w.Create(controltest.Spec("web", migrates)).ID)
+	canary := w.Create(controltest.Spec("web-canary", migrates, controltest.Image("v2"), withLabels(api.CanaryOfLabel, "web", api.CanaryLabel, "10%", api.CanaryForLabel, "10m")))
+	command, _ := w.View().Tasks.Get(canary.Hold.Task)
+	command = api.Clone(command)
+	command.Status = swarm.TaskStatus{State: swarm.TaskStateComplete, Timestamp: time.Now().Add(30 * time.Minute)}
+	w.Put(command)
+	canary = succeed(w, canary.ID)
+	for _, after := range []time.Duration{time.Minute, 11 * time.Minute} {
+		w.Now = func() time.Time { return command.Status.Timestamp.Add(after) }
+		if err := serviceapi.FollowCanary(t.Context(), w.Control, w.View(), stable, canary, &serviceapi.Trial{}); err != nil {
+			t.Fatal(err)
+		}
+		if promoted := w.Service(stable.ID).Revision != stable.Revision; promoted != (after > 10*time.Minute) {
+			t.Fatalf("%s after the command: promoted is %v", after, promoted)
+		}
 	}
 }
 

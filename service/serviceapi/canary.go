@@ -67,9 +67,10 @@ func FollowCanary(ctx context.Context, c *control.Control, v *store.View, stable
 	if !ok || canary.Hold != nil {
 		return nil
 	}
-	limits, age := api.CanaryLimitsOf(canary.Spec.Labels), c.Now().Sub(r.CreatedAt)
+	began := trialBegan(v, r)
+	limits, age := api.CanaryLimitsOf(canary.Spec.Labels), c.Now().Sub(began)
 	if limits.For > 0 {
-		switch u := stable.UpdateStatus; rollbackSince(u, r.CreatedAt.Add(limits.For)) {
+		switch u := stable.UpdateStatus; rollbackSince(u, began.Add(limits.For)) {
 		case swarm.UpdateStateRollbackCompleted:
 			return endStale(ctx, c.OnBehalf(canary), stable.ID, canary.ID, "it became the present one, and was rolled back: "+u.Message)
 		case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused:
@@ -102,6 +103,17 @@ func FollowCanary(ctx context.Context, c *control.Control, v *store.View, stable
 		return Promote(ctx, by, stable.ID, canary.ID)
 	}
 	return nil
+}
+
+// trialBegan returns from when a new version could have tasks: the time of its command is no part of its trial.
+func trialBegan(v *store.View, r *api.Revision) time.Time {
+	began := r.CreatedAt
+	for t := range v.Tasks.By(store.ByService, r.ServiceID) {
+		if t.OneOff != nil && t.OneOff.Kind == api.OneOffBefore && t.Status.State == swarm.TaskStateComplete && t.Status.Timestamp.After(began) {
+			began = t.Status.Timestamp
+		}
+	}
+	return began
 }
 
 // rollbackSince returns the state of a rollback that began after a time; "" if there is none. A new
