@@ -172,6 +172,14 @@ func startBefore(c *control.Control, tx *store.Tx, s, old *api.Service, r *api.R
 	return errors.Join(tx.Put(own), tx.Put(t))
 }
 
+// beforeWarnings tells a plan that a change would run the command. old and next are nil for a new and a removed service.
+func beforeWarnings(old, next *api.Service) []string {
+	if next == nil || next.Hold == nil || old != nil && old.Hold != nil && old.Hold.Task == next.Hold.Task {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s runs before any task gets this spec: %s", api.BeforeLabel, next.Spec.Labels[api.BeforeLabel])}
+}
+
 // beforeNotes says what the command before an update does, or why it has failed.
 func beforeNotes(v *store.View, s *api.Service) []string {
 	if id, why := api.BeforeFailure(s.UpdateStatus); id != "" {

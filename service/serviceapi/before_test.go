@@ -190,6 +190,24 @@ func TestCanaryIsTriedAfterItsCommand(t *testing.T) {
 	}
 }
 
+func TestPreviewTellsOfBefore(t *testing.T) {
+	w := upgradedWorld(t)
+	s := succeed(w, w.Create(controltest.Spec("web", migrates)).ID)
+	for name, tt := range map[string]struct {
+		wish api.PreviewRequest
+		runs bool
+	}{
+		"new":   {api.PreviewRequest{Spec: controltest.Spec("other", migrates)}, true},
+		"image": {api.PreviewRequest{ID: s.ID, Spec: controltest.Spec("web", migrates, controltest.Image("v2"))}, true},
+		"label": {api.PreviewRequest{ID: s.ID, Spec: controltest.Spec("web", migrates, withLabels("a", "b"))}, false},
+	} {
+		got, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{tt.wish})
+		if err != nil || got[0].Refused != "" || strings.Contains(strings.Join(got[0].Warnings, "\n"), "./manage.py migrate") != tt.runs {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+}
+
 // TestCommandsNeedRights checks that a command gives a token nothing that its own services could not have.
 func TestCommandsNeedRights(t *testing.T) {
 	w := upgradedWorld(t)

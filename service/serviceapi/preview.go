@@ -50,6 +50,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		}
 		made := r.made[i]
 		out[i].Warnings, out[i].Volumes = notes[i], volumeapi.Describe(homed, cmp.Or(made.next, made.old), made.next == nil)
+		out[i].Warnings = append(out[i].Warnings, beforeWarnings(made.old, made.next)...)
 	}
 	return out, nil
 }
