@@ -14,6 +14,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/quota"
 	"shoal/service/specs"
 )
 
@@ -75,7 +76,7 @@ func hold(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) err
 	}
 	if s.Hold != nil && !ch.Rollback {
 		keepPrevious(s, old)
-		if s.Previous != nil && specs.SameButScale(&old.Spec, &s.Spec) && !specs.Same(old.Spec.Mode, s.Spec.Mode) {
+		if scalesPrevious(s, old) {
 			s.Previous = api.Clone(s.Previous)
 			s.Previous.Mode = s.Spec.Mode // scaling does not wait, and is not taken back
 		}
@@ -103,6 +104,16 @@ func hold(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) err
 // keepPrevious leaves a service that is held the previous spec that its tasks run.
 func keepPrevious(s, old *api.Service) {
 	s.Previous, s.PreviousRevision, s.PreviousRequester = old.Previous, old.PreviousRevision, old.PreviousRequester
+}
+
+// scalesPrevious reports whether a change of a service that is held scales the tasks that run meanwhile. Quotas
+// count those of the new spec, so more tasks of another size have to wait.
+func scalesPrevious(s, old *api.Service) bool {
+	if s.Previous == nil || !specs.SameButScale(&old.Spec, &s.Spec) || specs.Same(old.Spec.Mode, s.Spec.Mode) {
+		return false
+	}
+	return api.Replicas(s.Spec.Mode) < api.Replicas(s.Previous.Mode) ||
+		quota.Of(1, s.Previous.TaskTemplate.Resources) == quota.Of(1, s.Spec.TaskTemplate.Resources)
 }
 
 // triesAgain reports whether a change without a new revision runs the command that a service waits for anew:

@@ -248,6 +248,17 @@ func TestRunCountsForQuota(t *testing.T) {
 	refusedBy(t, w.ChangeAs(w.Control, s.ID, sized(2, 1)), "quota of stack shop")
 }
 
+// TestScalingWhileHeldKeepsTheQuota scales a service whose new tasks would fit, but not as many of the old ones.
+func TestScalingWhileHeldKeepsTheQuota(t *testing.T) {
+	w := upgradedWorld(t)
+	s := succeed(w, w.Create(controltest.Spec("shop_web", ofStack("shop"), migrates, sized(1, 4))).ID)
+	limit(w, api.QuotaChange{Stack: "shop", NanoCPUs: cpus(4)})
+	w.Change(s.ID, sized(1, 1))
+	if s = w.Change(s.ID, sized(4, 1)); s.Hold == nil || api.Replicas(s.Previous.Mode) != 1 {
+		t.Errorf("%d tasks of 4 CPUs, hold %+v", api.Replicas(s.Previous.Mode), s.Hold)
+	}
+}
+
 func TestRunFollowsPolicies(t *testing.T) {
 	w, _ := controltest.NewPolicyWorld(t)
 	w.Upgraded("node1", true)
