@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/mount"
@@ -168,6 +169,45 @@ func TestCanaryRunsBeforeOnce(t *testing.T) {
 	}
 }
 
+func TestCanaryIsTriedAfterItsCommand(t *testing.T) {
+	w := upgradedWorld(t)
+	w.Canaries = noFigures{}
+	stable := succeed(w, w.Create(controltest.Spec("web", migrates)).ID)
+	canary := w.Create(controltest.Spec("web-canary", migrates, controltest.Image("v2"), withLabels(api.CanaryOfLabel, "web", api.CanaryLabel, "10%", api.CanaryForLabel, "10m")))
+	command, _ := w.View().Tasks.Get(canary.Hold.Task)
+	command = api.Clone(command)
+	command.Status = swarm.TaskStatus{State: swarm.TaskStateComplete, Timestamp: time.Now().Add(30 * time.Minute)}
+	w.Put(command)
+	canary = succeed(w, canary.ID)
+	for _, after := range []time.Duration{time.Minute, 11 * time.Minute} {
+		w.Now = func() time.Time { return command.Status.Timestamp.Add(after) }
+		if err := serviceapi.FollowCanary(t.Context(), w.Control, w.View(), stable, canary, &serviceapi.Trial{}); err != nil {
+			t.Fatal(err)
+		}
+		if promoted := w.Service(stable.ID).Revision != stable.Revision; promoted != (after > 10*time.Minute) {
+			t.Fatalf("%s after the command: promoted is %v", after, promoted)
+		}
+	}
+}
+
+func TestPreviewTellsOfBefore(t *testing.T) {
+	w := upgradedWorld(t)
+	s := succeed(w, w.Create(controltest.Spec("web", migrates)).ID)
+	for name, tt := range map[string]struct {
+		wish api.PreviewRequest
+		runs bool
+	}{
+		"new":   {api.PreviewRequest{Spec: controltest.Spec("other", migrates)}, true},
+		"image": {api.PreviewRequest{ID: s.ID, Spec: controltest.Spec("web", migrates, controltest.Image("v2"))}, true},
+		"label": {api.PreviewRequest{ID: s.ID, Spec: controltest.Spec("web", migrates, withLabels("a", "b"))}, false},
+	} {
+		got, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{tt.wish})
+		if err != nil || got[0].Refused != "" || strings.Contains(strings.Join(got[0].Warnings, "\n"), "./manage.py migrate") != tt.runs {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+}
+
 // TestCommandsNeedRights checks that a command gives a token nothing that its own services could not have.
 func TestCommandsNeedRights(t *testing.T) {
 	w := upgradedWorld(t)
@@ -206,6 +246,17 @@ func TestRunCountsForQuota(t *testing.T) {
 	_, err := serviceapi.NewRun(t.Context(), w.Control, s.ID, api.RunOptions{})
 	refusedBy(t, err, "quota of stack shop")
 	refusedBy(t, w.ChangeAs(w.Control, s.ID, sized(2, 1)), "quota of stack shop")
+}
+
+// TestScalingWhileHeldKeepsTheQuota scales a service whose new tasks would fit, but not as many of the old ones.
+func TestScalingWhileHeldKeepsTheQuota(t *testing.T) {
+	w := upgradedWorld(t)
+	s := succeed(w, w.Create(controltest.Spec("shop_web", ofStack("shop"), migrates, sized(1, 4))).ID)
+	limit(w, api.QuotaChange{Stack: "shop", NanoCPUs: cpus(4)})
+	w.Change(s.ID, sized(1, 1))
+	if s = w.Change(s.ID, sized(4, 1)); s.Hold == nil || api.Replicas(s.Previous.Mode) != 1 {
+		t.Errorf("%d tasks of 4 CPUs, hold %+v", api.Replicas(s.Previous.Mode), s.Hold)
+	}
 }
 
 func TestRunFollowsPolicies(t *testing.T) {
