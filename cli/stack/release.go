@@ -81,6 +81,14 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	return result
 }
 
+// withdraw ends a rollback that has no plan. As a failure, it would keep the next one from going back.
+func (r *openRelease) withdraw(ctx context.Context) {
+	if !r.unknown {
+		r.report.Result = api.ReleaseUnfinished
+		_, _ = r.send(context.WithoutCancel(ctx)) // otherwise, the leader ends it
+	}
+}
+
 // releaseResult returns what the history says of a deployment that ended with an error, or with none.
 func releaseResult(err error, detached, interrupted bool) api.ReleaseResult {
 	var exit command.ExitError

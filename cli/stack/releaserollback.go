@@ -54,7 +54,8 @@ func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error 
 	release := r.beginRelease(ctx, in) // first, as the default depends on what has happened since the last release
 	path := fmt.Sprintf("%s?to=%d", r.path(), flags.Get[uint64](in.Set, "to"))
 	if err := cli.Ask(ctx, http.MethodGet, path, nil, &r.plan); err != nil {
-		return release.end(ctx, olderManagers(err, "releases"))
+		release.withdraw(ctx)
+		return olderManagers(err, "releases")
 	}
 	release.report.RollbackTo = r.plan.To.Number
 	_, _ = release.send(ctx) // for the history, in case this client is lost

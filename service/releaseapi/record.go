@@ -91,23 +91,26 @@ func (h history) end(ctx context.Context, c *control.Control, r api.Release, aft
 		changes = slices.Concat(compare(h.stack, was, is), takenBack(h.view, h.stack, r.Time))
 	}
 	if len(changes) == 0 || len(is.Services) == 0 {
-		return api.Release{}, h.endUnchanged(ctx, c, r.Result)
+		return api.Release{}, h.endUnchanged(ctx, c, r)
 	}
 	r.Number, r.Changes = h.next(), describe(changes)
 	if err := h.write(ctx, c, r, is); err != nil {
 		// The release must not look as if it were still being deployed.
-		return api.Release{}, errors.Join(err, h.endUnchanged(ctx, c, api.ReleaseFailed))
+		return api.Release{}, errors.Join(err, h.endUnchanged(ctx, c, api.Release{Result: api.ReleaseUnfinished}))
 	}
 	return r, nil
 }
 
-// endUnchanged ends a deployment without a release.
-func (h history) endUnchanged(ctx context.Context, c *control.Control, result api.ReleaseResult) error {
+// endUnchanged ends a deployment without a release. The last one keeps what defaultTarget needs of its result.
+func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Release) error {
 	return h.update(ctx, c, func(tx *store.Tx) (err error) {
-		if last := h.last(); last != nil && result == api.ReleaseSucceeded && !last.Worked() {
-			confirmed := *last
-			confirmed.Confirmed = true
-			err = confirmed.Put(tx)
+		if last := h.last(); last != nil && r.Result != api.ReleaseUnfinished {
+			next := *last
+			next.Confirmed = last.Confirmed || r.Result == api.ReleaseSucceeded && !last.Worked()
+			next.RefusedSince = r.RollbackTo == 0 && !control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
+			if next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince {
+				err = next.Put(tx)
+			}
 		}
 		return errors.Join(err, deleteAll(tx, h.all[len(h.ended):]))
 	})

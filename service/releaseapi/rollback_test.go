@@ -23,17 +23,21 @@ func TestDefaultTarget(t *testing.T) {
 		then func(w *world) // after releases 1 and 2 have worked
 		want uint64
 	}{
-		"the one before":    {func(*world) {}, 1},
-		"after a failure":   {func(w *world) { w.deployImage(failed, "web:3") }, 2},
-		"after two":         {func(w *world) { w.deployImage(failed, "web:3"); w.deployImage(api.ReleaseTimedOut, "web:4") }, 2},
-		"past a failure":    {func(w *world) { w.deployImage(failed, "web:3"); w.deployImage(ok, "web:4") }, 2},
-		"it worked later":   {func(w *world) { w.deployImage(failed, "web:3"); w.deployImage(ok, "web:3"); w.deployImage(ok, "web:4") }, 3},
-		"changed by hand":   {func(w *world) { w.set("web", controltest.Image("web:3")) }, 2},
-		"scaled by hand":    {func(w *world) { w.set("web", replicas(0)) }, 1},
-		"scaled up in vain": {func(w *world) { w.set("web", replicas(5)) }, 1},
-		"scaled by a file":  {func(w *world) { w.deploy(ok, func() { w.set("web", replicas(0)) }) }, 2},
-		"all removed":       {func(w *world) { w.remove("web") }, 2},
-		"a second time":     {func(w *world) { w.deployImage(ok, "web:3"); w.wantRollback(0, 2) }, 1},
+		"the one before":            {func(*world) {}, 1},
+		"after a failure":           {func(w *world) { w.deployImage(failed, "web:3") }, 2},
+		"after two":                 {func(w *world) { w.deployImage(failed, "web:3"); w.deployImage(api.ReleaseTimedOut, "web:4") }, 2},
+		"past a failure":            {func(w *world) { w.deployImage(failed, "web:3"); w.deployImage(ok, "web:4") }, 2},
+		"it worked later":           {func(w *world) { w.deployImage(failed, "web:3"); w.deployImage(ok, "web:3"); w.deployImage(ok, "web:4") }, 3},
+		"changed by hand":           {func(w *world) { w.set("web", controltest.Image("web:3")) }, 2},
+		"scaled by hand":            {func(w *world) { w.set("web", replicas(0)) }, 1},
+		"scaled up in vain":         {func(w *world) { w.set("web", replicas(5)) }, 1},
+		"scaled by a file":          {func(w *world) { w.deploy(ok, func() { w.set("web", replicas(0)) }) }, 2},
+		"all removed":               {func(w *world) { w.remove("web") }, 2},
+		"a second time":             {func(w *world) { w.deployImage(ok, "web:3"); w.wantRollback(0, 2) }, 1},
+		"after a refusal":           {func(w *world) { w.deploy(failed, func() {}) }, 2},
+		"twice after a refusal":     {func(w *world) { w.deploy(failed, func() {}); w.wantRollback(0, 2) }, 1},
+		"past a refusal":            {func(w *world) { w.deploy(failed, func() {}); w.deployImage(ok, "web:2") }, 1},
+		"after a mistyped rollback": {func(w *world) { _, _ = w.rollBack(7) }, 1},
 		"taken back by the cluster": {func(w *world) {
 			w.deploy(api.ReleaseRolledBack, func() { w.set("web", controltest.Image("web:3")); w.takeBack() })
 		}, 2},

@@ -14,11 +14,12 @@ import (
 // defaultTarget returns the release that a rollback returns to if the user names none; nil if there is none. differs
 // says how the stack differs from a release.
 //
-// After a failure, that is the last one that worked, even if the cluster has returned to it already: a script that rolls
-// back whenever a deployment fails must not go further. Otherwise it is the last one that worked and is not what runs.
+// After a failure, that is the last one that worked, even if the cluster has returned to it already or never left it: a
+// script that rolls back whenever a deployment fails must not go further. Otherwise it is the last one that worked and is
+// not what runs.
 // Releases that a rollback has taken back are skipped, so that a second one goes further back.
 func defaultTarget(ended []releases.Stored, differs func(releases.Stored) (changeKinds, error)) (*releases.Stored, error) {
-	failed := slices.ContainsFunc(ended[lastIndex(ended, worked)+1:], func(r releases.Stored) bool {
+	failed := ended[len(ended)-1].RefusedSince || slices.ContainsFunc(ended[lastIndex(ended, worked)+1:], func(r releases.Stored) bool {
 		return !r.Outside || r.Result == api.ReleaseRolledBack // scaling a bad release by hand does not make it the target
 	})
 	upTo := uint64(math.MaxUint64)

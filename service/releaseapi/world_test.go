@@ -119,7 +119,7 @@ func (w *world) rollBack(to uint64) (uint64, error) {
 	w.record(api.Deployment{ID: id, Result: api.ReleaseDeploying})
 	plan, err := releaseapi.PlanRollback(ctx, w.Control, "shop", to)
 	if err != nil {
-		w.record(api.Deployment{ID: id, Result: api.ReleaseFailed})
+		w.record(api.Deployment{ID: id, Result: api.ReleaseUnfinished})
 		return 0, err
 	}
 	for _, name := range plan.Remove {

@@ -19,12 +19,15 @@ import (
 const (
 	releaseLabel = "release" // the api.Release, as JSON
 	filesLabel   = "files"   // the IDs of its secrets and configs, separated by spaces
+	refusedLabel = "refused" // see Stored.RefusedSince
 )
 
 // Stored is a release in the store.
 type Stored struct {
 	api.Release
 	File *api.File
+	// RefusedSince is set if the last deployment came after this release, and failed without changing anything.
+	RefusedSince bool
 }
 
 // HasState reports whether the release has a State. One that is being deployed has none yet.
@@ -49,7 +52,7 @@ func below(v *store.View, prefix string) iter.Seq[*api.File] {
 // Of returns the releases of a stack, the oldest first.
 func Of(v *store.View, stack string) (out []Stored) {
 	for f := range below(v, folder(stack)) {
-		s := Stored{File: f}
+		s := Stored{File: f, RefusedSince: f.Spec.Labels[refusedLabel] != ""}
 		if json.Unmarshal([]byte(f.Spec.Labels[releaseLabel]), &s.Release) == nil {
 			out = append(out, s)
 		}
@@ -105,7 +108,7 @@ func New(stack string, r api.Release, state *State) (Stored, []*api.Chunk, error
 	f := &api.File{Meta: api.Meta{ID: api.NewID()}, Of: api.KindConfig, Number: 1}
 	f.Spec.Name = folder(stack) + strconv.FormatUint(r.Number, 10)
 	if state == nil {
-		return Stored{r, f}, nil, nil
+		return Stored{Release: r, File: f}, nil, nil
 	}
 	data, err := state.encode()
 	if err != nil {
@@ -116,7 +119,7 @@ func New(stack string, r api.Release, state *State) (Stored, []*api.Chunk, error
 		ids = append(ids, file.ID)
 	}
 	f.Spec.Labels = map[string]string{filesLabel: strings.Join(ids, " ")}
-	return Stored{r, f}, f.Split(data), nil
+	return Stored{Release: r, File: f}, f.Split(data), nil
 }
 
 // Put stores a new release, or the changed fields of one.
@@ -127,6 +130,9 @@ func (s Stored) Put(tx *store.Tx) error {
 	}
 	f := api.Clone(s.File)
 	f.Spec.Labels = map[string]string{releaseLabel: string(text), filesLabel: s.File.Spec.Labels[filesLabel]}
+	if s.RefusedSince {
+		f.Spec.Labels[refusedLabel] = "true"
+	}
 	return tx.Put(f)
 }
 
