@@ -41,7 +41,9 @@ func (c *Control) MayPreview(v *store.View, of, stack string) error {
 	if _, ok := v.StackPreviews.One(store.ByName, stack); ok {
 		return nil // it is newer than the grant
 	}
-	if other := c.knownStacks(v)[strings.ToLower(stack)]; other != "" {
+	// A quota gives nobody rights, and an administrator may have set it for this preview.
+	withoutQuotas := v.Only(func(o api.Object) bool { return o.Kind() != api.KindQuota })
+	if other := c.knownStacks(withoutQuotas)[strings.ToLower(stack)]; other != "" {
 		return c.MayNot("make %s a preview of stack %s: it is the name of another stack. Choose another name", other, of)
 	}
 	return nil

@@ -71,15 +71,30 @@ func collectPreview(ctx context.Context, c *control.Control, p *api.StackPreview
 	}
 	c.References.Lock() // no request may be about to add a service
 	defer c.References.Unlock()
-	return removeEvery, c.Update(ctx, func(tx *store.Tx) (err error) {
+	return removeEvery, c.Update(ctx, func(tx *store.Tx) error {
 		if hasServices(&tx.View, p.Stack) {
 			return nil
 		}
-		if q, ok := tx.Quotas.One(store.ByName, p.Stack); ok {
-			err = tx.Delete(api.KindQuota, q.ID)
-		}
-		return errors.Join(err, deleteAll(tx, releases.Of(&tx.View, p.Stack)), tx.Delete(api.KindStackPreview, p.ID))
+		return deletePreview(tx, p)
 	})
+}
+
+// deletePreview deletes the record of a preview, and what the managers keep for its stack.
+func deletePreview(tx *store.Tx, p *api.StackPreview) (err error) {
+	// One that an administrator has set stays: the token of a stack could lift it by making that a preview.
+	if q, ok := tx.Quotas.One(store.ByName, p.Stack); ok && q.Equal(p.Limits) {
+		err = tx.Delete(api.KindQuota, q.ID)
+	}
+	// Its next commit would be deployed as it is, with the volumes and hosts of the real stack.
+	if g, ok := tx.GitStacks.One(store.ByName, p.Stack); ok {
+		err = errors.Join(err, tx.Delete(api.KindGitStack, g.ID))
+	}
+	for _, h := range slices.Collect(tx.Hooks.All()) {
+		if h.Stack == p.Stack {
+			err = errors.Join(err, tx.Delete(api.KindHook, h.ID))
+		}
+	}
+	return errors.Join(err, deleteAll(tx, releases.Of(&tx.View, p.Stack)), tx.Delete(api.KindStackPreview, p.ID))
 }
 
 // ending returns a preview whose removal begins now, with the volumes that its tasks have.

@@ -225,3 +225,46 @@ func TestPreviewInUseEnds(t *testing.T) {
 		t.Error("it stays")
 	}
 }
+
+// TestQuotaOfAdministratorOutlastsPreview: otherwise, a token could lift the quota of its stack by making it a preview.
+func TestQuotaOfAdministratorOutlastsPreview(t *testing.T) {
+	w := newWorld(t)
+	_, err := serviceapi.SetQuota(t.Context(), w.Control, api.QuotaChange{Stack: "shop--eu", Tasks: new(2)})
+	w.must(err)
+	w.mustPreview(w.LimitedTo("shop--eu"), "eu")
+	w.endPreview("shop--eu")
+	controltest.WantError(t, w.createIn(deploys("shop--eu"), "shop--eu", "web", 3), errdefs.IsFailedPrecondition, "quota")
+}
+
+func (w *world) endPreview(stack string) {
+	w.T.Helper()
+	_, err := releaseapi.Forget(w.T.Context(), w.Control, stack)
+	w.must(err)
+	if releaseapi.CollectPreviews(w.T.Context(), w.Control); w.View().StackPreviews.Len() > 0 {
+		w.T.Fatal("the preview stays")
+	}
+}
+
+func TestQuotaBeforeFirstDeployment(t *testing.T) {
+	w := newWorld(t)
+	_, err := serviceapi.SetQuota(t.Context(), w.Control, api.QuotaChange{Stack: "shop--a", Tasks: new(50)})
+	w.must(err)
+	w.mustPreview(w.LimitedTo("shop"), "a")
+	w.must(w.createIn(deploys("shop"), "shop--a", "web", 50))
+}
+
+func TestStandingOrdersEndWithPreview(t *testing.T) {
+	w := newWorld(t)
+	w.mustPreview(w.Control, "a")
+	for _, stack := range []string{"shop", "shop--a"} {
+		w.Put(&api.Hook{Meta: api.Meta{ID: api.NewID()}, HookSpec: api.HookSpec{Name: stack, Stack: stack}})
+		w.Put(&api.GitStack{Meta: api.Meta{ID: api.NewID()}, GitSpec: api.GitSpec{Stack: stack}})
+	}
+	w.endPreview("shop--a")
+	v := w.View()
+	_, hook := v.Hooks.One(store.ByName, "shop")
+	_, git := v.GitStacks.One(store.ByName, "shop")
+	if !hook || !git || v.Hooks.Len()+v.GitStacks.Len() != 2 {
+		t.Errorf("%d hooks and %d repositories are left; those of the real stack: %v, %v", v.Hooks.Len(), v.GitStacks.Len(), hook, git)
+	}
+}
