@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 
 	"shoal/cli/command"
@@ -108,7 +109,11 @@ func (d *deployment) refusePreview(ctx context.Context) error {
 	if !strings.Contains(d.stack.Name, api.PreviewSeparator) {
 		return nil
 	}
-	p, ok := previewsByStack(ctx, d.CLI)[d.stack.Name]
+	previews, err := askPreviews(ctx, d.CLI)
+	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) { // older daemons have none
+		return fmt.Errorf("cannot tell whether stack %s is a preview: %w", d.stack.Name, err)
+	}
+	p, ok := previews[d.stack.Name]
 	if !ok {
 		return nil
 	}
@@ -139,13 +144,18 @@ func (d *deployment) askForPreview(ctx context.Context, req api.StackPreviewRequ
 
 // previewsByStack returns the previews by the names of their stacks; none if the daemon does not tell.
 func previewsByStack(ctx context.Context, cli *command.CLI) map[string]api.StackPreview {
+	previews, _ := askPreviews(ctx, cli) // older daemons have none
+	return previews
+}
+
+func askPreviews(ctx context.Context, cli *command.CLI) (map[string]api.StackPreview, error) {
 	var list []api.StackPreview
-	_ = cli.Ask(ctx, http.MethodGet, "/shoal/stack-previews", nil, &list) // older daemons have none
+	err := cli.Ask(ctx, http.MethodGet, "/shoal/stack-previews", nil, &list)
 	out := map[string]api.StackPreview{}
 	for _, p := range list {
 		out[p.Stack] = p
 	}
-	return out
+	return out, err
 }
 
 // previewState says what a preview is of, and when it ends.
