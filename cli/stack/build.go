@@ -61,14 +61,18 @@ func (b *imageBuild) current() bool {
 
 // use puts an image into the spec.
 func (b *imageBuild) use(image string) {
-	b.spec.TaskTemplate.ContainerSpec.Image = image
-	b.spec.Labels[compose.LabelImage], b.spec.Labels[api.BuildInputsLabel] = image, b.inputs
-	placement := b.spec.TaskTemplate.Placement
-	placement.Platforms = nil
+	var platforms []swarm.Platform
 	for _, platform := range b.plan.Platforms {
 		system, arch := api.SplitPlatform(platform)
-		placement.Platforms = append(placement.Platforms, swarm.Platform{OS: system, Architecture: arch})
+		platforms = append(platforms, swarm.Platform{OS: system, Architecture: arch})
 	}
+	setBuilt(b.spec, image, b.inputs, platforms)
+}
+
+// setBuilt sets all that a build decides of a spec.
+func setBuilt(spec *swarm.ServiceSpec, image, inputs string, platforms []swarm.Platform) {
+	spec.TaskTemplate.ContainerSpec.Image, spec.TaskTemplate.Placement.Platforms = image, platforms
+	spec.Labels[compose.LabelImage], spec.Labels[api.BuildInputsLabel] = image, inputs
 }
 
 // keep leaves the service its present image.

@@ -121,30 +121,48 @@ func runFolder(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	project, err := compose.Load(ctx, compose.Input{Name: name, Files: []string{"-"}, Stdin: strings.NewReader(folderStack), Dir: dir})
+	build, err := folderBuild(dir, in)
 	if err != nil {
-		return err
-	}
-	loaded, err := project.Stack(name)
-	if err != nil {
-		return err
-	}
-	// Without the positions in a file that the user has never seen.
-	stack := &compose.Stack{Name: name, Networks: loaded.Networks, Services: loaded.Services}
-	web := &stack.Services[0]
-	if web.Build, err = folderBuild(dir, in); err != nil {
 		return err
 	}
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
-	if err := continueFolder(ctx, cli, name, &web.Spec); err != nil {
+	built, err := loadFolder(ctx, cli, in, name, dir)
+	if err != nil {
 		return err
 	}
-	if err := applyFolderFlags(&web.Spec, in); err != nil {
+	built.Services[0].Build = build
+	if err := newDeployment(cli, built, in).build(ctx, in); err != nil {
 		return err
 	}
+	// A build takes long, and what others have set meanwhile stays, too.
+	stack, err := loadFolder(ctx, cli, in, name, dir)
+	if err != nil {
+		return err
+	}
+	from := built.Services[0].Spec
+	setBuilt(&stack.Services[0].Spec, from.TaskTemplate.ContainerSpec.Image, from.Labels[api.BuildInputsLabel], from.TaskTemplate.Placement.Platforms)
 	return newDeployment(cli, stack, in).run(ctx, in)
+}
+
+// loadFolder returns the stack of a folder: its service as it is now, with the flags applied, and nothing to build.
+func loadFolder(ctx context.Context, cli *command.CLI, in command.Input, name, dir string) (*compose.Stack, error) {
+	project, err := compose.Load(ctx, compose.Input{Name: name, Files: []string{"-"}, Stdin: strings.NewReader(folderStack), Dir: dir})
+	if err != nil {
+		return nil, err
+	}
+	loaded, err := project.Stack(name)
+	if err != nil {
+		return nil, err
+	}
+	web := &loaded.Services[0]
+	web.Build = nil
+	if err := continueFolder(ctx, cli, name, &web.Spec); err != nil {
+		return nil, err
+	}
+	// Without the positions in a file that the user has never seen.
+	return &compose.Stack{Name: name, Networks: loaded.Networks, Services: loaded.Services}, applyFolderFlags(&web.Spec, in)
 }
 
 // folderName returns the stack's name: the given one, or the folder's as far as names allow.
