@@ -152,15 +152,18 @@ func (d *deployment) builds(ctx context.Context, in command.Input) ([]*imageBuil
 
 // wantedBuilds returns the services to build, and warns of build sections that are ignored.
 func (d *deployment) wantedBuilds(in command.Input) (builds []*imageBuild, wrong error) {
+	noFiles := d.Visitor != nil || d.stack.Source != "" && d.Checkout == nil // an artifact could name any directory of the user
 	for i := range d.stack.Services {
 		s := &d.stack.Services[i]
 		switch name := s.Spec.Name; {
 		case s.Build == nil:
 		case s.Build.Ignored != "" && !in.Bool("build"):
 			d.Warn([]string{s.Build.Ignored})
+		case noFiles && s.Spec.TaskTemplate.ContainerSpec.Image != "" && !in.Bool("build"):
+			d.Warn([]string{d.stack.ErrorAt("build", name, "service %s runs its image in spite of \"pull_policy: build\": there are no files to build from", name).Error()})
 		case d.Visitor != nil:
 			wrong = errors.Join(wrong, d.stack.ErrorAt("build", name, "service %s cannot be built from here, where there are no files: name an image, or use \"shoal stack deploy\"", name))
-		case d.stack.Source != "" && d.Checkout == nil: // it could name any directory of the user
+		case noFiles:
 			wrong = errors.Join(wrong, d.stack.ErrorAt("build", name, "service %s cannot be built: %s has no files to build from", name, d.stack.Source))
 		case s.Build.Refused != nil:
 			wrong = errors.Join(wrong, s.Build.Refused)
