@@ -17,7 +17,8 @@ import (
 	"shoal/internal/notify"
 )
 
-// atOnce is how many builds an engine runs at a time: they compete with the node's tasks.
+// atOnce is how many builds a node runs at a time: they compete with its tasks. Receiving a context counts, as its
+// list is in memory and its files cannot be removed to make room.
 const atOnce = 2
 
 // Job is a build whose files are on this node.
@@ -112,10 +113,6 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (id 
 		return "", err
 	}
 	defer release()
-	files, err := b.cache.receive(key, in, out)
-	if err != nil {
-		return "", err
-	}
 	if len(b.slots) == atOnce {
 		fmt.Fprintf(out, "Waiting: this node runs %d other builds\n", atOnce)
 	}
@@ -124,6 +121,10 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (id 
 		defer func() { <-b.slots }()
 	case <-ctx.Done():
 		return "", ctx.Err()
+	}
+	files, err := b.cache.receive(key, in, out)
+	if err != nil {
+		return "", err
 	}
 	begin := time.Now()
 	id, err = b.engine.Build(ctx, Job{&request, files}, out)

@@ -162,6 +162,35 @@ func TestRefusedUploads(t *testing.T) {
 	}
 }
 
+func TestSmallFilesTakeBlocks(t *testing.T) {
+	r := newRig(t, map[string]string{"a": "1", "b": "2"})
+	r.free = spareBytes + blockSize
+	if asked, result := r.build("shop"); asked != "" || !strings.Contains(result.Error, "8KiB of new files") {
+		t.Errorf("asked for %q: %+v", asked, result)
+	}
+}
+
+func TestWaitingBuildsReceiveNothing(t *testing.T) {
+	r := newRig(t, nil)
+	for range atOnce {
+		r.slots <- struct{}{}
+	}
+	var request bytes.Buffer
+	r.must(api.WriteFrameJSON(&request, api.FrameOptions, api.BuildRequest{}))
+	from, out := io.Pipe()
+	defer from.Close()
+	go func() { out.CloseWithError(r.Serve(t.Context(), io.NopCloser(&request), out)) }()
+	var payload []byte
+	for len(payload) == 0 {
+		var err error
+		_, payload, err = api.ReadFrame(from)
+		r.must(err)
+	}
+	if !strings.HasPrefix(string(payload), "Waiting: this node runs") {
+		t.Errorf("it has read on after the request: %s", payload)
+	}
+}
+
 func TestValidate(t *testing.T) {
 	hash := strings.Repeat("a", 64)
 	file := func(path string, size int64) api.BuildFile { return api.BuildFile{Path: path, Hash: hash, Size: size} }

@@ -129,8 +129,8 @@ func validate(list []api.BuildFile) error {
 	return nil
 }
 
-// compare returns the indexes of files whose contents are missing, each content once, their size, and
-// the names in the directory that no file needs.
+// compare returns the indexes of files whose contents are missing, each content once, what they take of a
+// disk, and the names in the directory that no file needs.
 func compare(list []api.BuildFile, has map[string]int64) (wanted []int, bytes int64, stale []string) {
 	needed := map[string]bool{timesName: true}
 	for i, f := range list {
@@ -138,7 +138,7 @@ func compare(list []api.BuildFile, has map[string]int64) (wanted []int, bytes in
 			continue
 		}
 		if needed[f.Hash] = true; has[f.Hash] != f.Size {
-			wanted, bytes = append(wanted, i), bytes+f.Size
+			wanted, bytes = append(wanted, i), bytes+max(f.Size, blockSize)
 		}
 	}
 	for name := range has {
