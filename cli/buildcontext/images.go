@@ -26,6 +26,7 @@ func BaseImages(dockerfile string, args map[string]string) []string {
 			byHost[host] = image
 		}
 	}
+	dockerfile = strings.TrimPrefix(dockerfile, "\ufeff") // as editors on Windows write it
 	for line := range strings.Lines(strings.NewReplacer("\\\r\n", " ", "\\\n", " ").Replace(dockerfile)) {
 		if comment, ok := strings.CutPrefix(strings.TrimSpace(line), "#"); ok {
 			if key, value, _ := strings.Cut(comment, "="); strings.EqualFold(strings.TrimSpace(key), "syntax") {
