@@ -150,9 +150,11 @@ func (c converter) withoutBuildSecrets(all []swarm.SecretSpec) []swarm.SecretSpe
 			into[c.objectName(use.Source, types.FileObjectConfig(c.model.Secrets[use.Source]))] = true
 		}
 	}
-	for s := range maps.Values(c.model.Services) {
-		if note(ofOthers, s.Secrets); s.Build != nil && s.Image == "" {
-			note(ofBuilds, s.Build.Secrets)
+	for _, services := range []types.Services{c.model.Services, c.model.DisabledServices} {
+		for _, s := range services {
+			if note(ofOthers, s.Secrets); s.Build != nil && s.Image == "" {
+				note(ofBuilds, s.Build.Secrets)
+			}
 		}
 	}
 	return slices.DeleteFunc(all, func(s swarm.SecretSpec) bool { return ofBuilds[s.Name] && !ofOthers[s.Name] })

@@ -56,7 +56,8 @@ func TestSecretsOfBuildsAreNotStored(t *testing.T) {
 	s, _ := builtStack(t, t.TempDir(), `
 services:
   web: {build: {secrets: [build, both]}, secrets: [both]}
-secrets: {build: {environment: KEY}, both: {environment: KEY}}`)
+  tool: {build: {secrets: [unused]}, profiles: [other]}
+secrets: {unused: {environment: KEY}, build: {environment: KEY}, both: {environment: KEY}}`)
 	if len(s.Secrets) != 1 || s.Secrets[0].Name != "st_both" {
 		t.Errorf("got %+v", s.Secrets)
 	}
