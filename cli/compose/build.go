@@ -55,9 +55,7 @@ func (c converter) build(key string, s types.ServiceConfig) *Build {
 		Dockerfile: in.DockerfileInline, Target: in.Target, Labels: in.Labels, NoNetwork: in.Network == "none", ShmSize: int64(in.ShmSize),
 		ExtraHosts: slices.Sorted(slices.Values(in.ExtraHosts.AsList(":"))), Args: map[string]string{},
 	}
-	if s.Image != "" && s.PullPolicy != types.PullPolicyBuild {
-		b.Ignored = fmt.Sprintf("%s: %s is ignored: the service has an image; --build or \"pull_policy: build\" builds it instead", c.checker.at(path), path)
-	}
+	b.Ignored = c.ignoredBuild(key)
 	for name, value := range in.Args {
 		if value != nil {
 			b.Args[name] = *value
@@ -96,6 +94,25 @@ func (c converter) build(key string, s types.ServiceConfig) *Build {
 	b.Secrets, err = c.buildSecrets(path+".secrets", in.Secrets)
 	b.Refused = errors.Join(append(wrong, err)...)
 	return b
+}
+
+// ignoredBuild returns the warning for a service's build section that is used only on request; "" for others.
+func (p *Project) ignoredBuild(key string) string {
+	s, path := p.model.Services[key], "services."+key+".build"
+	if s.Build == nil || s.Image == "" || s.PullPolicy == types.PullPolicyBuild {
+		return ""
+	}
+	return fmt.Sprintf("%s: %s is ignored: the service has an image; --build or \"pull_policy: build\" builds it instead", p.checker.at(path), path)
+}
+
+// IgnoredBuilds returns the warnings that a deployment without --build adds to Warnings.
+func (p *Project) IgnoredBuilds() (warnings []string) {
+	for _, key := range slices.Sorted(maps.Keys(p.model.Services)) {
+		if text := p.ignoredBuild(key); text != "" {
+			warnings = append(warnings, text)
+		}
+	}
+	return warnings
 }
 
 // CheckPlatform returns an error if a text is no platform.

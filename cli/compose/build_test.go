@@ -63,6 +63,20 @@ secrets: {unused: {environment: KEY}, build: {environment: KEY}, both: {environm
 	}
 }
 
+func TestIgnoredBuilds(t *testing.T) {
+	p, err := Load(t.Context(), Input{Name: "st", Files: []string{"-"}, Dir: t.TempDir(), Stdin: strings.NewReader(`services:
+  a: {build: .}
+  b: {build: ., image: x}
+  c: {build: ., image: x, pull_policy: build}
+  d: {image: x}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := p.IgnoredBuilds(); len(got) != 1 || !strings.HasPrefix(got[0], "<stdin>:3: services.b.build is ignored") {
+		t.Errorf("got %q", got)
+	}
+}
+
 // What keeps a service from being built must not keep its image from being deployed.
 func TestBuildRefusedOnlyWhenBuilt(t *testing.T) {
 	for build, want := range map[string]string{
