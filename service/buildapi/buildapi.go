@@ -51,7 +51,7 @@ func validate(c *control.Control, s api.BuildSubject) error {
 }
 
 // Plan returns for which platforms a service has to be built, and what there is of its present image. It
-// fails if the build would be refused.
+// fails if no node could build it.
 func Plan(ctx context.Context, c *control.Control, q api.BuildQuestion) (plan api.BuildPlan, err error) {
 	if err := validate(c, q.BuildSubject); err != nil {
 		return plan, err
