@@ -56,9 +56,24 @@ func TestSecretsOfBuildsAreNotStored(t *testing.T) {
 	s, _ := builtStack(t, t.TempDir(), `
 services:
   web: {build: {secrets: [build, both]}, secrets: [both]}
-secrets: {build: {environment: KEY}, both: {environment: KEY}}`)
+  tool: {build: {secrets: [unused]}, profiles: [other]}
+secrets: {unused: {environment: KEY}, build: {environment: KEY}, both: {environment: KEY}}`)
 	if len(s.Secrets) != 1 || s.Secrets[0].Name != "st_both" {
 		t.Errorf("got %+v", s.Secrets)
+	}
+}
+
+func TestIgnoredBuilds(t *testing.T) {
+	p, err := Load(t.Context(), Input{Name: "st", Files: []string{"-"}, Dir: t.TempDir(), Stdin: strings.NewReader(`services:
+  a: {build: .}
+  b: {build: ., image: x}
+  c: {build: ., image: x, pull_policy: build}
+  d: {image: x}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := p.IgnoredBuilds(); len(got) != 1 || !strings.HasPrefix(got[0], "<stdin>:3: services.b.build is ignored") {
+		t.Errorf("got %q", got)
 	}
 }
 

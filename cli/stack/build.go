@@ -61,14 +61,18 @@ func (b *imageBuild) current() bool {
 
 // use puts an image into the spec.
 func (b *imageBuild) use(image string) {
-	b.spec.TaskTemplate.ContainerSpec.Image = image
-	b.spec.Labels[compose.LabelImage], b.spec.Labels[api.BuildInputsLabel] = image, b.inputs
-	placement := b.spec.TaskTemplate.Placement
-	placement.Platforms = nil
+	var platforms []swarm.Platform
 	for _, platform := range b.plan.Platforms {
 		system, arch := api.SplitPlatform(platform)
-		placement.Platforms = append(placement.Platforms, swarm.Platform{OS: system, Architecture: arch})
+		platforms = append(platforms, swarm.Platform{OS: system, Architecture: arch})
 	}
+	setBuilt(b.spec, image, b.inputs, platforms)
+}
+
+// setBuilt sets all that a build decides of a spec.
+func setBuilt(spec *swarm.ServiceSpec, image, inputs string, platforms []swarm.Platform) {
+	spec.TaskTemplate.ContainerSpec.Image, spec.TaskTemplate.Placement.Platforms = image, platforms
+	spec.Labels[compose.LabelImage], spec.Labels[api.BuildInputsLabel] = image, inputs
 }
 
 // keep leaves the service its present image.
@@ -148,15 +152,18 @@ func (d *deployment) builds(ctx context.Context, in command.Input) ([]*imageBuil
 
 // wantedBuilds returns the services to build, and warns of build sections that are ignored.
 func (d *deployment) wantedBuilds(in command.Input) (builds []*imageBuild, wrong error) {
+	noFiles := d.Visitor != nil || d.stack.Source != "" && d.Checkout == nil // an artifact could name any directory of the user
 	for i := range d.stack.Services {
 		s := &d.stack.Services[i]
 		switch name := s.Spec.Name; {
 		case s.Build == nil:
 		case s.Build.Ignored != "" && !in.Bool("build"):
 			d.Warn([]string{s.Build.Ignored})
+		case noFiles && s.Spec.TaskTemplate.ContainerSpec.Image != "" && !in.Bool("build"):
+			d.Warn([]string{d.stack.ErrorAt("build", name, "service %s runs its image in spite of \"pull_policy: build\": there are no files to build from", name).Error()})
 		case d.Visitor != nil:
 			wrong = errors.Join(wrong, d.stack.ErrorAt("build", name, "service %s cannot be built from here, where there are no files: name an image, or use \"shoal stack deploy\"", name))
-		case d.stack.Source != "" && d.Checkout == nil: // it could name any directory of the user
+		case noFiles:
 			wrong = errors.Join(wrong, d.stack.ErrorAt("build", name, "service %s cannot be built: %s has no files to build from", name, d.stack.Source))
 		case s.Build.Refused != nil:
 			wrong = errors.Join(wrong, s.Build.Refused)
