@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"encoding/json"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -44,6 +45,49 @@ func TestArtifactsReadNoFilesOfTheUser(t *testing.T) {
 		if _, _, err := converted(t, fromArtifact(a, dir)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", file, err, want)
 		}
+	}
+}
+
+// The library heeds no !reset below !override, and no !!null on a list.
+func TestTagsHideNoFilesInArtifacts(t *testing.T) {
+	dir := folder(t, map[string]string{"mine": "A=s3cret", "null": "A=s3cret", "mine.yml": "services: {mine: {image: s3cret}}"})
+	for _, file := range []string{
+		"services: {web: {image: web}}\nconfigs: !override {c: {file: !reset mine}}",
+		"services: {web: {image: web}}\nsecrets: {s: !override {file: !reset null}}",
+		"services: {web: !override {image: web, env_file: !reset mine}}",
+		"services: {web: {image: web, env_file: !override [!reset mine]}}",
+		"services: {web: !override {image: web, label_file: !reset [mine]}}",
+		"services: {web: {image: web, env_file: !!null [mine]}}",
+		"services: {web: {image: web, label_file: !!null [mine]}}",
+		"include: !!null [mine.yml]",
+		"!override {include: !reset [mine.yml]}",
+	} {
+		stack, _, err := converted(t, fromArtifact(artifactOf(file), dir))
+		if err != nil {
+			continue
+		}
+		text, _ := json.Marshal(stack)
+		for _, o := range stack.Secrets {
+			text = append(text, o.Data...)
+		}
+		for _, o := range stack.Configs {
+			text = append(text, o.Data...)
+		}
+		if strings.Contains(string(text), "s3cret") {
+			t.Errorf("%s: has read a file of the user", file)
+		}
+	}
+}
+
+func TestResetInArtifacts(t *testing.T) {
+	a := artifactOf("services: {web: {image: web, env_file: gone, ports: ['80:80'], deploy: {labels: {a: b}}}, db: {image: db}}",
+		Layer{StackFile, "prod.yaml", []byte("services: {web: {env_file: !reset [], ports: !reset null, deploy: !reset {}}, db: !reset {}}")})
+	stack, _, err := converted(t, fromArtifact(a, t.TempDir()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if web := stack.Services[0].Spec; len(stack.Services) != 1 || len(web.EndpointSpec.Ports) > 0 || web.Labels["a"] != "" {
+		t.Errorf("%+v", stack.Services)
 	}
 }
 

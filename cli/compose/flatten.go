@@ -17,8 +17,15 @@ func flatten(n *yaml.Node) (*yaml.Node, error) {
 	content := out.Content
 	out.Anchor, out.Content = "", nil
 	quote(&out)
-	if out.Tag == "!!null" {
-		out.Value = "null" // written without a value, it would become an empty string
+	// What these tags are on counts as absent, so it must be: the library reads a list with !!null, and !reset below
+	// !override, as if there were no tag.
+	switch out.Tag {
+	case "!!null":
+		out.Kind, out.Style, out.Value = yaml.ScalarNode, 0, "null" // written without a value, it would become an empty string
+		return &out, nil
+	case "!reset":
+		out.Kind, out.Style, out.Value = yaml.ScalarNode, yaml.TaggedStyle|yaml.DoubleQuotedStyle, ""
+		return &out, nil
 	}
 	for _, c := range content {
 		flat, err := flatten(c)
