@@ -98,8 +98,9 @@ func (f *follower) run(ctx context.Context) {
 		case <-f.asked:
 		case <-next.C:
 		}
+		running := f.last.running() // first: a deployment stores its result before it ends
 		if g, ok := f.Control.View().GitStacks.Get(f.id); ok {
-			f.look(ctx, g)
+			f.look(ctx, g, deployed(g, running))
 		}
 		next.Reset(f.Every)
 	}
@@ -107,17 +108,17 @@ func (f *follower) run(ctx context.Context) {
 
 // deployed returns the commit that needs no deployment; "" if any does. One that has failed is not tried again, but
 // one that an earlier leader has not finished is.
-func (f *follower) deployed(g *api.GitStack) string {
-	if g.Last == nil || g.Last.Given != g.Given || g.Last.State == api.GitDeploying && !f.last.running() {
+func deployed(g *api.GitStack, running bool) string {
+	if g.Last == nil || g.Last.Given != g.Given || g.Last.State == api.GitDeploying && !running {
 		return ""
 	}
 	return g.Last.Commit
 }
 
-// look fetches the ref's commit and begins to deploy it, if it is new. That ends the deployment of an earlier one,
-// which may never converge.
-func (f *follower) look(ctx context.Context, g *api.GitStack) {
-	d, err := f.fetch(ctx, g)
+// look fetches the ref's commit and begins to deploy it, unless it is have. That ends the deployment of an earlier
+// one, which may never converge.
+func (f *follower) look(ctx context.Context, g *api.GitStack, have string) {
+	d, err := f.fetch(ctx, g, have)
 	if ctx.Err() != nil {
 		d.discard()
 		return
@@ -150,7 +151,7 @@ func (f *follower) look(ctx context.Context, g *api.GitStack) {
 }
 
 // fetch returns the deployment of a new commit; nil if there is none.
-func (f *follower) fetch(ctx context.Context, g *api.GitStack) (*deployment, error) {
+func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*deployment, error) {
 	by, err := f.Control.For(g.Requester)
 	if err != nil {
 		return nil, err
@@ -168,7 +169,6 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack) (*deployment, err
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	d := &deployment{follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: by.Caller(), token: given.statusToken}
-	have := f.deployed(g)
 	found, err := f.Control.Repositories.Fetch(ctx, api.GitFetch{
 		URL: g.URL, Ref: g.Ref, HostKey: g.HostKey, Credentials: given.credentials, Dir: filepath.Join(d.dir, Files), Have: have,
 	})

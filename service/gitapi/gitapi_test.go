@@ -79,7 +79,11 @@ func (w *world) set(change func()) {
 	change()
 }
 
-func (w *world) Fetch(context.Context, api.GitFetch) (found api.GitCommit, err error) {
+func (w *world) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit, err error) {
+	if f.Ref == "slow" && f.Dir != "" {
+		notify.Sleep(ctx, 30*time.Second)
+		return found, errors.New("no answer")
+	}
 	w.set(func() { w.fetches, found.Hash, err = w.fetches+1, w.head, w.err })
 	return found, err
 }
@@ -165,6 +169,21 @@ func TestEachCommitIsDeployedOnce(t *testing.T) {
 		w.after(time.Second, "bad")
 		w.push("a") // the branch moves back
 		w.after(11*time.Second, "a")
+	})
+}
+
+func TestDeploymentEndsWhileALookWaitsForItsTurn(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.follow(w.Control)
+		w.after(time.Second)
+		for i := range 8 {
+			if _, err := gitapi.Follow(t.Context(), w.Control, api.GitSpec{Stack: fmt.Sprint("other", i), URL: shop.URL, Ref: "slow"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		synctest.Wait()
+		w.push("a")
+		w.after(time.Hour, "a")
 	})
 }
 
