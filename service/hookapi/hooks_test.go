@@ -178,6 +178,61 @@ func TestResults(t *testing.T) {
 	})
 }
 
+// The update may be that of shoal.follow, of another hook, or of a leader that was lost before its round had ended.
+func TestWaitsForAnUpdateThatHasBegun(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.push("b", nil)
+		w.ends(w.create(w.Control, api.HookSpec{Stack: "shop"}), api.HookSucceeded, "")
+		w.updateIs("shop_web", swarm.UpdateStateUpdating)
+		w.ends(w.create(w.Control, api.HookSpec{Service: "shop_web"}), api.HookTimedOut, "goes on")
+		w.updateIs("shop_web", swarm.UpdateStatePaused)
+		w.ends(w.create(w.Control, api.HookSpec{Name: "late", Service: "shop_web"}), api.HookFailed, "service shop_web: paused")
+	})
+}
+
+func TestLookThatFailsDuringADeployment(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.Put(&api.GitStack{Meta: api.Meta{ID: "g"}, GitSpec: api.GitSpec{Stack: "shop"}})
+		id := w.create(w.Control, api.HookSpec{Stack: "shop"})
+		round, result := w.call(id), make(chan api.HookResult, 1)
+		go func() { result <- hookapi.Wait(t.Context(), w.Control, id, round) }()
+		for _, change := range []func(*api.GitStack){
+			func(g *api.GitStack) {
+				g.Looked, g.Last = g.Asked, &api.GitDeployment{Commit: "b", State: api.GitDeploying}
+			},
+			func(g *api.GitStack) { g.Problem = "connection refused" },
+			func(g *api.GitStack) { g.Last = &api.GitDeployment{Commit: "b", State: api.GitDeployed} },
+		} {
+			time.Sleep(time.Minute)
+			g, _ := w.View().GitStacks.Get("g")
+			g = api.Clone(g)
+			change(g)
+			w.Put(g)
+		}
+		if got := <-result; got.State != api.HookSucceeded || got.Commit != "b" {
+			t.Errorf("got %+v", got)
+		}
+		g, _ := w.View().GitStacks.Get("g")
+		g = api.Clone(g)
+		g.Looked++ // that of the next call fails, too
+		w.Put(g)
+		w.ends(id, api.HookFailed, "connection refused")
+	})
+}
+
+func TestFollowedImageThatWasRolledBack(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		s := api.Clone(w.named("shop_web"))
+		s.Spec.Labels = map[string]string{api.StackLabel: "shop", api.FollowLabel: "digest"}
+		s.Followed = &api.Followed{Last: image("b")}
+		w.Put(s)
+		w.updateIs("shop_web", swarm.UpdateStateRollbackCompleted)
+		w.push("b", nil)
+		w.ends(w.create(w.Control, api.HookSpec{Service: "shop_web"}), api.HookFailed, "is not tried again")
+		w.runs("shop_web", "a")
+	})
+}
+
 func TestCallOutlivesTheLeader(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		id := w.create(w.Control, api.HookSpec{Service: "shop_web"})

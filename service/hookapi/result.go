@@ -35,6 +35,8 @@ type waiter struct {
 	// rounds do not make it wait longer.
 	hook  *api.Hook
 	asked uint64
+	// looked is set once that request was served. A later look that fails does not end the deployment.
+	looked bool
 }
 
 func (w *waiter) result(v *store.View) (result api.HookResult, ended bool) {
@@ -56,10 +58,13 @@ func (w *waiter) result(v *store.View) (result api.HookResult, ended bool) {
 		return ofServices(v, h, w.hook.CalledAt, w.hook.Problem)
 	case w.hook.Problem != "":
 		return ending(result, w.hook.Problem)
-	case !g.Settled(w.asked):
+	case g.Looked < w.asked:
 		return result, false
-	case g.Problem != "" || g.Last == nil:
+	case g.Problem != "" && !w.looked || g.Last == nil:
 		return ending(result, fmt.Sprintf("repository %s: %s", g.URL, g.Problem))
+	}
+	if w.looked = true; g.Last.State == api.GitDeploying {
+		return result, false
 	}
 	if result.Commit = g.Last.Commit; g.Last.State != api.GitDeployed {
 		return ending(result, g.Last.String())

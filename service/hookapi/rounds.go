@@ -1,6 +1,7 @@
 package hookapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,7 +147,7 @@ func (l Leader) refresh(ctx context.Context, by *control.Control, h *api.Hook) (
 		case err != nil:
 			problems, image = errors.Join(problems, fmt.Errorf("service %s: %w", s.Spec.Name, err)), h.Given[s.ID]
 		case image == "":
-			image = h.Given[s.ID]
+			image = cmp.Or(updatedTo(by.View(), s.ID), h.Given[s.ID])
 		default:
 			l.Control.Log.Info("a hook updates a service", zap.String("hook", h.Name), zap.String("service", s.Spec.Name), zap.String("image", image))
 		}
@@ -155,6 +156,19 @@ func (l Leader) refresh(ctx context.Context, by *control.Control, h *api.Hook) (
 		}
 	}
 	return given, problems
+}
+
+// updatedTo returns the image that a service has from its last update, if that was no rollback. It counts as given:
+// shoal.follow, another hook or the leader before may have been first.
+func updatedTo(v *store.View, id string) string {
+	s, ok := v.Services.Get(id)
+	if !ok || s.Previous == nil || s.UpdateStatus != nil && strings.HasPrefix(string(s.UpdateStatus.State), "rollback_") {
+		return ""
+	}
+	if image := s.Spec.TaskTemplate.ContainerSpec.Image; image != s.Previous.TaskTemplate.ContainerSpec.Image {
+		return image
+	}
+	return ""
 }
 
 func (l Leader) change(ctx context.Context, id string, edit func(*store.Tx, *api.Hook) error) (stored *api.Hook, err error) {

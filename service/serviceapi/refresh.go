@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -53,10 +54,13 @@ func (r *Refresher) Refresh(ctx context.Context, s *api.Service, given string) (
 	}
 	skipped := skippedImages(s)
 	next, err := r.byHost[host].newest(ctx, s, skipped, time.Time{})
+	if err == nil && next == "" && len(skipped) > 0 { // the caller must not take an image that was skipped for one that runs
+		next, err = r.byHost[host].newest(ctx, s, nil, time.Time{})
+	}
 	switch {
 	case err != nil || next == "":
 		return "", err
-	case next == given:
+	case next == given || slices.Contains(skipped, next):
 		return "", fmt.Errorf("image %s was rolled back or replaced, and is not tried again: push another, or use \"shoal service update --image\"", next)
 	case s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStatePaused && !mayFollow(r.by.View(), s):
 		return "", errors.New("an update of more than its image is paused: roll that back, or correct it")
