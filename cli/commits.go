@@ -59,6 +59,9 @@ func (s *invocation) deployCommit(ctx context.Context, cli *command.CLI, in comm
 	if err == nil {
 		err = within.run(ctx, append([]string{"shoal", "--host", host}, args...))
 	}
+	if err == nil && ctx.Err() != nil { // by hand, that only ends the waiting
+		err = errors.New("the deployment was interrupted before its services had converged")
+	}
 	result := api.GitResult{Began: within.Checkout.Began}
 	result.ExitCode, result.Error = within.ending(err)
 	return json.NewEncoder(visible.Raw(cli.Out)).Encode(result)

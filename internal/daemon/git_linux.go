@@ -53,6 +53,7 @@ func runOwn(ctx context.Context, request, answer any, stderr io.Writer, args ...
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", append([]string{"system"}, args...)...)
 	cmd.Args[0], cmd.Stdin, cmd.Stdout, cmd.Stderr = "shoal", bytes.NewReader(in), &out, stderr
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, commitGrace
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the daemon, whose successor finishes the work
 	if err := cmd.Run(); err != nil {
 		return err
 	}
