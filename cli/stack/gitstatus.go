@@ -57,7 +57,9 @@ func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 	}
 	line("Follows", followed(&g.GitSpec))
-	line("Path", strings.TrimSuffix(g.Path, "."))
+	if g.Path != "." {
+		line("Path", g.Path)
+	}
 	line("Host key", g.HostKey)
 	if r := g.Requester; r != nil {
 		line("Rights of", r.Means+" "+r.Name)
