@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"os"
@@ -31,10 +32,13 @@ type disk struct {
 	none      bool
 	artifacts map[string]*Artifact
 	keys      *encrypted.Keys
+	keysFlag  string            // that gives keys
 	warn      func(text string) // may be nil
 }
 
-func (in Input) disk() disk { return disk{none: in.Alone, artifacts: in.Artifacts, keys: in.Keys} }
+func (in Input) disk() disk {
+	return disk{none: in.Alone, artifacts: in.Artifacts, keys: in.Keys, keysFlag: cmp.Or(in.KeysFlag, "--decrypt")}
+}
 
 // read reads at most maxFile bytes of a file.
 func (d disk) read(path string) ([]byte, error) {

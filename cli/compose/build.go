@@ -39,11 +39,6 @@ func inBuild(path string) bool {
 	return ok && strings.HasPrefix(field, "build.")
 }
 
-// asksForBuild reports whether a field that is otherwise ignored has a service built.
-func asksForBuild(pattern, value string) bool {
-	return pattern == "services.*.pull_policy" && value == types.PullPolicyBuild
-}
-
 // build converts the build section of a service; nil if it has none.
 func (c converter) build(key string, s types.ServiceConfig) *Build {
 	in, path := s.Build, "services."+key+".build"
@@ -99,10 +94,10 @@ func (c converter) build(key string, s types.ServiceConfig) *Build {
 // ignoredBuild returns the warning for a service's build section that is used only on request; "" for others.
 func (p *Project) ignoredBuild(key string) string {
 	s, path := p.model.Services[key], "services."+key+".build"
-	if s.Build == nil || s.Image == "" || s.PullPolicy == types.PullPolicyBuild {
+	if s.Build == nil || s.Image == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s: %s is ignored: the service has an image; --build or \"pull_policy: build\" builds it instead", p.checker.at(path), path)
+	return fmt.Sprintf("%s: %s is ignored: the service has an image; --build builds it instead", p.checker.at(path), path)
 }
 
 // IgnoredBuilds returns the warnings that a deployment without --build adds to Warnings.

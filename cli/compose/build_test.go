@@ -29,8 +29,6 @@ func TestBuild(t *testing.T) {
 	s, warnings := builtStack(t, dir, `
 services:
   web:
-    image: x
-    pull_policy: build
     build:
       context: app
       dockerfile: ../web.Dockerfile
@@ -72,7 +70,7 @@ func TestIgnoredBuilds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := p.IgnoredBuilds(); len(got) != 1 || !strings.HasPrefix(got[0], "<stdin>:3: services.b.build is ignored") {
+	if got := p.IgnoredBuilds(); len(got) != 2 || !strings.HasPrefix(got[0], "<stdin>:3: services.b.build is ignored") {
 		t.Errorf("got %q", got)
 	}
 }

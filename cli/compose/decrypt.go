@@ -39,9 +39,9 @@ func (d disk) plainVariables(path string, data []byte) ([]byte, error) {
 	case kind == encrypted.Plain:
 		return data, nil
 	case d.keys == nil && (kind == encrypted.Age || !strings.Contains("\n"+string(text), "\nsops_lastmodified=")):
-		return nil, fmt.Errorf("%s is encrypted with %s: add --decrypt", unpacked(path), kind)
+		return nil, fmt.Errorf("%s is encrypted with %s: add %s", unpacked(path), kind, d.keysFlag)
 	case d.keys == nil: // it still consists of variables
-		d.staysEncrypted(path, data, "add --decrypt, unless the tasks decrypt them")
+		d.staysEncrypted(path, data, "add "+d.keysFlag+", unless the tasks decrypt them")
 		return data, nil
 	}
 	plain, err := d.decrypt(path, text)
@@ -54,7 +54,7 @@ func (d disk) plainVariables(path string, data []byte) ([]byte, error) {
 // plainObject returns the data of a secret or config, given the content of its file.
 func (c converter) plainObject(where, path string, data []byte) ([]byte, error) {
 	kind, text := encryption(path, data)
-	advice := "add --decrypt, unless the tasks decrypt it"
+	advice := "add " + c.disk.keysFlag + ", unless the tasks decrypt it"
 	switch {
 	case kind == encrypted.Plain:
 		return data, nil

@@ -49,6 +49,8 @@ type Input struct {
 	// Alone is set if the stack is of somebody who is not at this machine. Then Stdin is all there is: no file is read,
 	// and fields that name one are refused. See ofMachine.
 	Alone bool
+	// KeysFlag is the flag that gives Keys, for messages; "" for --decrypt.
+	KeysFlag string
 	// Remote is set if the files are not where the user or the nodes have them, as in a manager's checkout of a repository.
 	// Then a path on the nodes cannot start at their directory.
 	Remote bool

@@ -164,7 +164,7 @@ func (r *reader) includedEnvFiles(entry *yaml.Node, dir, folder string) {
 	}
 	for _, path := range paths {
 		if data, err := r.disk.read(path); err == nil {
-			r.disk.staysEncrypted(path, data, "files of include are never decrypted; use --env-file with --decrypt")
+			r.disk.staysEncrypted(path, data, "files of include are never decrypted; use --env-file with "+r.disk.keysFlag)
 		}
 	}
 }

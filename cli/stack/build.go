@@ -56,7 +56,11 @@ type imageBuild struct {
 
 // current reports whether the service's present image was built from the same inputs, and still exists.
 func (b *imageBuild) current() bool {
-	return b.had != nil && b.had.Labels[api.BuildInputsLabel] == b.inputs && b.plan.Held && !b.NoCache && !b.Pull
+	return b.sameInputs() && b.plan.Held && !b.NoCache && !b.Pull
+}
+
+func (b *imageBuild) sameInputs() bool {
+	return b.had != nil && strings.HasPrefix(b.had.Labels[api.BuildInputsLabel], b.inputs)
 }
 
 // use puts an image into the spec.
@@ -77,6 +81,9 @@ func setBuilt(spec *swarm.ServiceSpec, image, inputs string, platforms []swarm.P
 
 // keep leaves the service its present image.
 func (b *imageBuild) keep() {
+	if b.sameInputs() {
+		b.inputs = b.had.Labels[api.BuildInputsLabel]
+	}
 	b.use(b.had.Labels[compose.LabelImage])
 	keepImage(b.spec, *b.had)
 }
@@ -159,8 +166,6 @@ func (d *deployment) wantedBuilds(in command.Input) (builds []*imageBuild, wrong
 		case s.Build == nil:
 		case s.Build.Ignored != "" && !in.Bool("build"):
 			d.Warn([]string{s.Build.Ignored})
-		case noFiles && s.Spec.TaskTemplate.ContainerSpec.Image != "" && !in.Bool("build"):
-			d.Warn([]string{d.stack.ErrorAt("build", name, "service %s runs its image in spite of \"pull_policy: build\": there are no files to build from", name).Error()})
 		case d.Visitor != nil:
 			wrong = errors.Join(wrong, d.stack.ErrorAt("build", name, "service %s cannot be built from here, where there are no files: name an image, or use \"shoal stack deploy\"", name))
 		case noFiles:
@@ -242,9 +247,12 @@ func (d *deployment) buildImage(ctx context.Context, b *imageBuild, quiet bool) 
 	}
 	if same { // no file changed that the image has
 		b.keep()
-	} else {
-		b.use(r.Image())
+		return nil
 	}
+	if b.NoCache || b.Pull {
+		b.inputs += "+" + r.Tag
+	}
+	b.use(r.Image())
 	return nil
 }
 

@@ -13,7 +13,7 @@ import (
 // The console and artifacts have no files to build from, but may have an image.
 func TestBuildWithoutFiles(t *testing.T) {
 	for service, want := range map[string]string{
-		"{build: ., image: x, pull_policy: build}": "warning: <stdin>:1: service st_web runs its image",
+		"{build: ., image: x, pull_policy: build}": "warning: <stdin>:1: services.web.build is ignored",
 		"{build: .}": "error: <stdin>:1: service st_web cannot be built",
 	} {
 		for source, cli := range map[string]*command.CLI{"": {Visitor: http.DefaultTransport}, "oci://a.example/st": {}} {

@@ -186,7 +186,9 @@ func folderBuild(dir string, in command.Input) (*compose.Build, error) {
 		Platforms:    slices.Concat(flags.Get[[][]string](in.Set, "platform")...),
 		BuildOptions: api.BuildOptions{Target: in.Text("target"), Args: map[string]string{}},
 	}
-	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+	if info, err := os.Stat(dir); err != nil {
+		return nil, fmt.Errorf("there is no folder %s", dir)
+	} else if !info.IsDir() {
 		return nil, fmt.Errorf("%s is no folder; a stack file is deployed with \"shoal stack deploy -c FILE NAME\"", dir)
 	}
 	if _, err := os.Stat(b.File); err != nil {

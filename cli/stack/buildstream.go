@@ -88,7 +88,7 @@ func (d *deployment) postBuild(ctx context.Context, path, media string, body io.
 	}
 	switch response.StatusCode {
 	case http.StatusNotFound:
-		return nil, errors.New("a manager runs an older version of shoal, which cannot build: upgrade it, or deploy an image instead, without --build and \"pull_policy: build\"")
+		return nil, errors.New("a manager runs an older version of shoal, which cannot build: upgrade it, or deploy an image instead, without --build")
 	case http.StatusBadGateway, http.StatusServiceUnavailable:
 		return nil, transient{errors.New(refusal.Message)}
 	}

@@ -45,7 +45,7 @@ func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	cli.Warn(project.Warnings)
+	cli.Warn(append(project.Warnings, project.IgnoredBuilds()...))
 	_, err = format.ForPrograms(cli.Out).Write(text)
 	return err
 }

@@ -112,11 +112,18 @@ func (d *deployment) run(ctx context.Context, in command.Input) error {
 	if err := d.beginPreview(ctx); err != nil {
 		return err
 	}
-	if err := d.build(ctx, in); err != nil {
-		return err
+	err := d.build(ctx, in)
+	if ctx.Err() != nil {
+		return cmp.Or(err, ctx.Err())
 	}
-	release := d.beginRelease(ctx, in)
-	if err := d.prepare(ctx, in.Bool("prune")); err != nil {
+	release := d.beginRelease(ctx, in) // also after a failed build: a rollback must not take back the release before
+	if err == nil {
+		err = d.renewPreview(ctx)
+	}
+	if err == nil {
+		err = d.prepare(ctx, in.Bool("prune"))
+	}
+	if err != nil {
 		return release.end(ctx, err)
 	}
 	w := watch{

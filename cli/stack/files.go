@@ -125,7 +125,7 @@ func openFiles(ctx context.Context, cli *command.CLI, in command.Input, first []
 		}
 	}
 	if cli.Checkout != nil {
-		f.input.Remote, f.source = true, cli.Checkout.Source
+		f.input.Remote, f.input.KeysFlag, f.source = true, "--age-secret", cli.Checkout.Source
 	}
 	if profiles := os.Getenv("COMPOSE_PROFILES"); profiles != "" && atUser(cli) {
 		f.input.Profiles = append(f.input.Profiles, strings.Split(profiles, ",")...)

@@ -197,7 +197,7 @@ func CommitArgs(s api.GitSpec) ([]string, error) {
 	return append(args, "--", s.Stack), nil
 }
 
-// warnIfFollowed says that the next commit takes back a deployment by hand.
+// warnIfFollowed says that the next commit takes back a deployment or rollback by hand.
 func (d *deployment) warnIfFollowed(ctx context.Context) {
 	var g api.GitStatus
 	if d.Checkout == nil && d.Ask(ctx, http.MethodGet, gitPath(d.stack.Name), nil, &g) == nil {

@@ -89,7 +89,7 @@ func gitColumns(g api.GitStatus) (commit string, deployed time.Time, status stri
 	}
 	var notes []string
 	if g.Problem != "" {
-		notes = append(notes, "cannot fetch")
+		notes = append(notes, "cannot follow")
 	}
 	if g.Last != nil && g.Last.State != api.GitDeployed {
 		notes = append(notes, api.ShortCommit(g.Last.Commit)+" "+string(g.Last.State))

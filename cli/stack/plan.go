@@ -207,7 +207,9 @@ func planServices(ctx context.Context, p *Plan, d *deployment, has parts, secret
 			if spec, kept = compose.Keep(spec, had.Spec); kept != "" {
 				c.Notes = append(c.Notes, kept)
 			}
-			c.Action = Unchanged
+			if c.Action = Unchanged; api.BeforeStuck(had.UpdateStatus) {
+				c.Action = InPlace // its command is tried again
+			}
 			for _, diff := range compose.Differences(had.Spec, spec) {
 				switch {
 				case diff.Replaces():

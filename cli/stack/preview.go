@@ -23,6 +23,7 @@ import (
 type stackPreview struct {
 	of, name string
 	ttl      time.Duration // 0 keeps the last one
+	volumes  []string
 }
 
 func previewFlags() flags.Set {
@@ -89,7 +90,8 @@ func (d *deployment) beginPreview(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	made, err := d.askForPreview(ctx, api.StackPreviewRequest{Of: p.of, Name: p.name, TTL: p.ttl, Volumes: c.volumes})
+	p.volumes = c.volumes
+	made, err := d.askForPreview(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,6 +104,14 @@ func (d *deployment) beginPreview(ctx context.Context) error {
 		fmt.Fprintln(d.Out, "Its hosts:", strings.Join(slices.Compact(c.hosts), ", "))
 	}
 	return nil
+}
+
+// renewPreview asks for the preview again after builds, during which it may have ended.
+func (d *deployment) renewPreview(ctx context.Context) (err error) {
+	if d.asPreview != nil && slices.ContainsFunc(d.stack.Services, func(s compose.Service) bool { return s.Build != nil }) {
+		_, err = d.askForPreview(ctx)
+	}
+	return err
 }
 
 // refusePreview returns an error if the stack is a preview: as they are, the files would give it what the real one has.
@@ -123,7 +133,9 @@ func (d *deployment) refusePreview(ctx context.Context) error {
 // removalPatience bounds the wait for an earlier preview of the same name to be removed.
 const removalPatience = 2 * time.Minute
 
-func (d *deployment) askForPreview(ctx context.Context, req api.StackPreviewRequest) (api.StackPreview, error) {
+func (d *deployment) askForPreview(ctx context.Context) (api.StackPreview, error) {
+	p := d.asPreview
+	req := api.StackPreviewRequest{Of: p.of, Name: p.name, TTL: p.ttl, Volumes: p.volumes}
 	giveUp := time.Now().Add(removalPatience)
 	for told := false; ; told = true {
 		var made api.StackPreview

@@ -49,7 +49,7 @@ func historyTable(releases []api.Release, full bool) format.Table {
 			source = fmt.Sprintf("rollback to %d", r.RollbackTo)
 		}
 		if !full {
-			changes, source = format.Shorten(shortDigests(changes), 80), shortDigests(source)
+			changes, source = format.Shorten(shortDigests(shortBuilds(changes)), 80), shortDigests(source)
 		}
 		t.Rows = append(t.Rows, format.Row{
 			"Release": r.Number, "Created": units.HumanDuration(time.Since(r.Time)) + " ago", "Time": r.Time.Format(time.RFC3339),
@@ -57,6 +57,18 @@ func historyTable(releases []api.Release, full bool) format.Table {
 		})
 	}
 	return t
+}
+
+// shortBuilds leaves only the tags of images that nodes have built: the rest of their names never changes, and
+// the hash of their files says no more.
+func shortBuilds(text string) string {
+	words := strings.Split(strings.ReplaceAll(text, ", label "+api.BuildInputsLabel, ""), " ")
+	for i, word := range words {
+		if _, tag, _ := strings.Cut(word, ":"); api.IsBuilt(word) {
+			words[i] = "build:" + tag
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 // shortDigits is enough to tell the digests in a history apart.

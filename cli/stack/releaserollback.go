@@ -51,6 +51,7 @@ func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error 
 		return err
 	}
 	r := rollback{deployment: newDeployment(cli, &compose.Stack{Name: in.Args[0]}, in), changes: map[string]bool{}}
+	r.warnIfFollowed(ctx)
 	release := r.beginRelease(ctx, in) // first, as the default depends on what has happened since the last release
 	path := fmt.Sprintf("%s?to=%d", r.path(), flags.Get[uint64](in.Set, "to"))
 	if err := cli.Ask(ctx, http.MethodGet, path, nil, &r.plan); err != nil {

@@ -12,7 +12,8 @@ import (
 // build never takes a name that others use, and a lost image is not replaced by a stranger's.
 const BuildRegistry = "shoal.internal"
 
-// BuildInputsLabel is a service's label with a hash of all that its image was built from.
+// BuildInputsLabel is a service's label with a hash of all that its image was built from. After a build without
+// the cache, which may have downloaded something new, "+" and its tag follow.
 const BuildInputsLabel = "com.shoal.build.inputs"
 
 // Limits of builds.

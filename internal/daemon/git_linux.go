@@ -39,10 +39,6 @@ const (
 	commitGrace = 3 * time.Second
 )
 
-func (h *host) newGitLeader(m *manager) gitapi.Leader {
-	return gitapi.Leader{Control: m.control, Dir: filepath.Join(h.cfg.DataDir, "commits"), Every: gitapi.Every, Deploy: h.deployCommit, SetStatus: git.SetStatus}
-}
-
 // runOwn runs a command of this very program, even if its file was replaced since.
 func runOwn(ctx context.Context, request, answer any, stderr io.Writer, args ...string) error {
 	in, err := json.Marshal(request)

@@ -2,6 +2,7 @@ package gitapi
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -21,7 +22,8 @@ import (
 
 const (
 	// Every is how often a repository is looked at unasked.
-	Every = time.Minute
+	Every    = time.Minute
+	maxPause = 30 * time.Minute
 	// fetchTimeout bounds the download of a commit, and maxFetches how many are under way at once.
 	fetchTimeout = 10 * time.Minute
 	maxFetches   = 8
@@ -98,11 +100,12 @@ func (f *follower) run(ctx context.Context) {
 		case <-f.asked:
 		case <-next.C:
 		}
+		pause, began := f.Every, time.Now()
 		running := f.last.running() // first: a deployment stores its result before it ends
-		if g, ok := f.Control.View().GitStacks.Get(f.id); ok {
-			f.look(ctx, g, deployed(g, running))
+		if g, ok := f.Control.View().GitStacks.Get(f.id); ok && !f.look(ctx, g, deployed(g, running)) {
+			pause = min(max(pause, 10*time.Since(began)), maxPause) // a download that fails each time must not go on all day
 		}
-		next.Reset(f.Every)
+		next.Reset(pause)
 	}
 }
 
@@ -116,12 +119,12 @@ func deployed(g *api.GitStack, running bool) string {
 }
 
 // look fetches the ref's commit and begins to deploy it, unless it is have. That ends the deployment of an earlier
-// one, which may never converge.
-func (f *follower) look(ctx context.Context, g *api.GitStack, have string) {
+// one, which may never converge. It reports whether the repository could be read.
+func (f *follower) look(ctx context.Context, g *api.GitStack, have string) bool {
 	d, err := f.fetch(ctx, g, have)
 	if ctx.Err() != nil {
 		d.discard()
-		return
+		return false
 	}
 	problem := ""
 	if err != nil {
@@ -144,17 +147,18 @@ func (f *follower) look(ctx context.Context, g *api.GitStack, have string) {
 	})
 	if d == nil || !stored || outdated {
 		d.discard()
-		return
+		return err == nil
 	}
 	f.last = d
 	d.begin(ctx)
+	return true
 }
 
 // fetch returns the deployment of a new commit; nil if there is none.
 func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*deployment, error) {
 	by, err := f.Control.For(g.Requester)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; then give \"shoal stack deploy --git\" again", err)
 	}
 	given, err := secretsOf(by, &g.GitSpec)
 	if err != nil {

@@ -66,6 +66,9 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 }
 
 func mayFollow(v *store.View, stack string) error {
+	if _, is := v.StackPreviews.One(store.ByName, stack); is {
+		return control.Invalid("stack %s is a preview, which cannot follow a repository: deploy it with --preview", stack)
+	}
 	if _, follows := v.GitStacks.One(store.ByName, stack); !follows && v.GitStacks.Len() >= maxStacks {
 		return control.Invalid("%d stacks can follow a repository: end that for one with \"shoal stack unfollow\"", maxStacks)
 	}
@@ -173,10 +176,16 @@ func status(v *store.View, g *api.GitStack) api.GitStatus {
 	if r := g.Requester; r != nil {
 		s.Requester = &api.Requester{Means: r.Means, Name: r.Name}
 	}
-	if g.Live != nil && g.Last.State != api.GitDeploying {
-		s.Drift = releaseapi.Drift(v, g.Stack, g.Live.EndedAt)
-	}
+	s.Drift = Drift(v, g)
 	return s
+}
+
+// Drift returns the services that are not as the last good commit left them; none during a deployment.
+func Drift(v *store.View, g *api.GitStack) []string {
+	if g.Live == nil || g.Last.State == api.GitDeploying {
+		return nil
+	}
+	return releaseapi.Drift(v, g.Stack, g.Live.EndedAt)
 }
 
 func names(variables []string) (out []string) {

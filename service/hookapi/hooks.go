@@ -59,10 +59,14 @@ func resolve(v *store.View, spec api.HookSpec) (api.HookSpec, error) {
 		return spec, nil
 	}
 	s, err := control.FindService(v, spec.Service)
-	if err == nil {
-		spec.Service, spec.Stack = s.Spec.Name, s.Spec.Labels[api.StackLabel]
+	if err != nil {
+		return spec, err
 	}
-	return spec, err
+	if api.IsBuilt(s.Spec.TaskTemplate.ContainerSpec.Image) {
+		return spec, control.Invalid("service %s is built on a node, and no registry has its image: deploy its stack with --git, and create the hook with --stack", s.Spec.Name)
+	}
+	spec.Service, spec.Stack = s.Spec.Name, s.Spec.Labels[api.StackLabel]
+	return spec, nil
 }
 
 // servicesOf returns the services that a hook is for, by name.

@@ -12,6 +12,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/notify"
+	"shoal/service/gitapi"
 )
 
 const resultEvery = 100 * time.Millisecond
@@ -68,6 +69,9 @@ func (w *waiter) result(v *store.View) (result api.HookResult, ended bool) {
 	}
 	if result.Commit = g.Last.Commit; g.Last.State != api.GitDeployed {
 		return ending(result, g.Last.String())
+	}
+	if drift := gitapi.Drift(v, g); len(drift) > 0 && g.Last.EndedAt.Before(w.hook.CalledAt) {
+		return ending(result, fmt.Sprintf("there is no new commit, and %s changed since the last was deployed: push another, or give \"shoal stack deploy --git\" again", strings.Join(drift, ", ")))
 	}
 	return ending(result)
 }

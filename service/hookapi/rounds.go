@@ -69,15 +69,24 @@ func (l Leader) Run(ctx context.Context) error {
 			}
 			rounds.Go(func() {
 				defer busy.Delete(h.ID)
-				if err := l.round(ctx, h.ID); err != nil && ctx.Err() == nil {
+				err := l.round(ctx, h.ID)
+				if err != nil && ctx.Err() == nil {
 					l.Control.Log.Warn("cannot serve the call of a hook", zap.String("hook", h.Name), zap.Error(err))
 				}
-				notify.Sleep(ctx, l.Pause)
+				notify.Sleep(ctx, l.pauseAfter(err))
 			})
 			again = l.Pause // in case the round stores nothing
 		}
 		return again
 	}, api.KindHook)
+}
+
+// pauseAfter leaves a registry alone that says it is asked too often.
+func (l Leader) pauseAfter(err error) time.Duration {
+	if busy := interface{ RetryAfter() time.Duration }(nil); errors.As(err, &busy) {
+		return min(max(busy.RetryAfter(), time.Minute), 15*time.Minute)
+	}
+	return l.Pause
 }
 
 func (l Leader) round(ctx context.Context, id string) error {

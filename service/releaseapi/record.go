@@ -106,9 +106,12 @@ func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Rel
 	return h.update(ctx, c, func(tx *store.Tx) (err error) {
 		if last := h.last(); last != nil && r.Result != api.ReleaseUnfinished {
 			next := *last
-			next.Confirmed = last.Confirmed || r.Result == api.ReleaseSucceeded && !last.Worked()
+			if last.Result == api.ReleaseUnfinished && r.Result == api.ReleaseSucceeded && r.Source != "" && r.Source == last.Source {
+				next.Result, next.Problem = r.Result, "" // as by a new leader, which finishes a commit
+			}
+			next.Confirmed = last.Confirmed || r.Result == api.ReleaseSucceeded && !next.Worked()
 			next.RefusedSince = r.RollbackTo == 0 && !control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
-			if next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince {
+			if next.Result != last.Result || next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince {
 				err = next.Put(tx)
 			}
 		}

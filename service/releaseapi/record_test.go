@@ -291,3 +291,13 @@ func TestWhenStacksAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestFinishedByTheNextLeader(t *testing.T) {
+	w := newWorld(t)
+	w.record(api.Deployment{ID: "lost", Source: "shop.git#1", Result: api.ReleaseDeploying})
+	w.set("web")
+	for _, result := range []api.ReleaseResult{api.ReleaseDeploying, ok} {
+		w.record(api.Deployment{ID: "next", Source: "shop.git#1", Result: result})
+	}
+	w.wantHistory("1 succeeded: +web")
+}

@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/service"
 	"shoal/service/releases"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
@@ -46,7 +47,7 @@ func (r *stateReader) service(s *api.Service, spec swarm.ServiceSpec, revision s
 	out := releases.Service{Name: spec.Name, Spec: specs.Copy(serviceapi.WrittenSpec(r.view, s, spec))}
 	task := &out.Spec.TaskTemplate
 	if rev, ok := r.view.Revisions.Get(revision); ok {
-		out.Images = rev.Images
+		out.Images, out.Unprepared = rev.Images, service.Unprepared(s, rev)
 	}
 	out.RegistryAuth = s.RegistryAuthFor(task.ContainerSpec.Image)
 	out.Followed = s.Followed != nil && s.Followed.Last == task.ContainerSpec.Image

@@ -62,7 +62,10 @@ func (h history) target(number uint64) (*releases.Stored, error) {
 		}
 		return kindsOf(compare(h.stack, was, is)), nil
 	})
-	if r == nil {
+	switch {
+	case r == nil && len(h.ended) == 1:
+		err = errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has only one release: there is none to return to", h.stack))
+	case r == nil:
 		err = errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 			"stack %s has no earlier release that worked: choose one of 'shoal stack history %[1]s' with --to", h.stack))
 	}

@@ -39,6 +39,8 @@ type Service struct {
 	Images       api.ImageSet     `json:",omitzero"`
 	RegistryAuth string           `json:",omitempty"`
 	After        []api.Dependency `json:",omitempty"`
+	// Unprepared is set if the command before its update had not succeeded.
+	Unprepared bool `json:",omitempty"`
 	// Followed is set if the service got its image by following it.
 	Followed bool `json:",omitempty"`
 }

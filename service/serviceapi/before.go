@@ -87,7 +87,7 @@ func hold(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) err
 			service.EndHold(s, tx.Revisions.By(store.ByService, s.ID), s.Revision)
 		}
 		return nil
-	case s.Hold == nil || s.Revision != old.Revision || triesAgain(s, old):
+	case s.Hold == nil || s.Revision != old.Revision && !builtAgainMeanwhile(tx, s, old) || triesAgain(s, old):
 		if err := startBefore(c, tx, s, old, r); err != nil {
 			return err
 		}
@@ -146,11 +146,29 @@ func prepared(tx *store.Tx, s, old *api.Service, r *api.Revision, ch *change) bo
 				return true
 			}
 		case o.ID != running && api.BeforeOf(o.Spec.Labels) != command:
-		case specs.SameButPlacement(&o.Spec, &r.Spec) && sameImages(o.Images, r.Images):
+		case specs.SameButPlacement(&o.Spec, &r.Spec) && sameImages(o.Images, r.Images), builtAgain(o.Spec, &r.Spec):
 			return true
 		}
 	}
 	return false
+}
+
+// builtAgain reports whether the tasks of two specs differ only in that their image was built a second time from the
+// same files, as when the node of the first build is lost.
+func builtAgain(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {
+	inputs, image := is.Labels[api.BuildInputsLabel], is.TaskTemplate.ContainerSpec.Image
+	if first := was.TaskTemplate.ContainerSpec.Image; inputs == "" || was.Labels[api.BuildInputsLabel] != inputs || first == image || !api.IsBuilt(first) || !api.IsBuilt(image) {
+		return false
+	}
+	was = specs.Copy(was)
+	was.TaskTemplate.ContainerSpec.Image = image
+	return specs.SameButPlacement(&was, is)
+}
+
+// builtAgainMeanwhile reports whether the command that has begun for a service's last spec counts for this one, too.
+func builtAgainMeanwhile(tx *store.Tx, s, old *api.Service) bool {
+	t, ok := tx.Tasks.Get(s.Hold.Task)
+	return ok && !api.Before(t.Status.State, swarm.TaskStateStarting) && builtAgain(old.Spec, &s.Spec)
 }
 
 // sameImages reports whether nodes had the same builds under the name of an image.

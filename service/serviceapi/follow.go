@@ -54,6 +54,8 @@ func validateFollow(s *swarm.ServiceSpec) error {
 	_, tag := api.SplitImage(image)
 	versions, err := api.ParseVersionRange(rule)
 	switch t, isVersion := api.ParseVersionTag(tag); {
+	case api.IsBuilt(image):
+		return control.Invalid("label %s=%s: the image is built on a node, and no registry has another one", api.FollowLabel, rule)
 	case tag == "":
 		return control.Invalid("label %s=%s: image %s has no tag to follow", api.FollowLabel, rule, image)
 	case err != nil: // the digest; validateSettings refuses all else
@@ -155,7 +157,10 @@ func mayFollow(v *store.View, s *api.Service) bool {
 	case swarm.UpdateStateUpdating, swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused:
 		return false
 	case swarm.UpdateStatePaused:
-		return s.Previous != nil && onlyImageDiffers(*s.Previous, &s.Spec)
+		if s.Previous == nil {
+			return s.Hold != nil // the command before its first tasks has failed
+		}
+		return onlyImageDiffers(*s.Previous, &s.Spec)
 	}
 	return true
 }

@@ -18,6 +18,7 @@ import (
 type Restored struct {
 	Spec         swarm.ServiceSpec
 	Images       api.ImageSet // what the name of its image referred to
+	Unprepared   bool         // the command before its update has yet to succeed
 	RegistryAuth string       // "" keeps the current one
 }
 
@@ -27,7 +28,7 @@ func Restore(ctx context.Context, c *control.Control, old *api.Service, to Resto
 	// Every other image counts as outdated: a node that cannot get the right one must not run a later build.
 	to.Images.Since = c.Now().UTC()
 	ch := newService(to.Spec, to.RegistryAuth)
-	if ch.restored, ch.SkipBefore = &to, true; old != nil {
+	if ch.restored, ch.SkipBefore = &to, !to.Unprepared; old != nil {
 		ch.id, ch.ref, ch.Version = old.ID, old.ID, old.Version
 	}
 	return ch.id, changeService(ctx, c, ch)

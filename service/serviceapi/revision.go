@@ -28,7 +28,7 @@ func setRevision(tx *store.Tx, s *api.Service, now admission.NodeImages) error {
 		if !now.Rebuilt && specs.SameButPlacement(&r.Spec, &s.Spec) {
 			now.Found = nil // the images do not matter if nothing else changed
 		}
-		if !now.Rebuilt {
+		if !now.Rebuilt && specs.ImageOf(&r.Spec) == specs.ImageOf(&s.Spec) { // another name asks for whatever it refers to
 			now.Found = withoutEarlier(tx, s, r, now.Found)
 		}
 		_, rebuilt := r.NextImages(now.Found)

@@ -28,7 +28,7 @@ func (a *Agent) commands(ctx context.Context, name string) (all []command, err e
 	state := a.State()
 	for _, u := range users {
 		as := state.Tasks[u.TaskID]
-		if as == nil || as.Task.DesiredState != swarm.TaskStateRunning {
+		if as == nil || as.Task.OneOff != nil || as.Task.DesiredState != swarm.TaskStateRunning {
 			continue
 		}
 		for _, m := range api.VolumeMounts(as.Task.ServiceID, &as.Revision.Spec, as.Task.Slot) {

@@ -112,6 +112,7 @@ func TestGit(t *testing.T) {
 
 	testbed.Must(t, m.Shoal("service", "scale", "--detach", "shop_web=2"))
 	contains(t, testbed.Must(t, m.Shoal("stack", "ls")), good[:7], "drift: shop_web")
+	contains(t, push.call("?wait"), "409 ", "no new commit, and shop_web changed")
 	testbed.Must(t, m.Shoal("stack", "rm", "shop"))
 	refused(t, m.Shoal("stack", "status", "shop"), "follows no repository")
 }
