@@ -202,8 +202,9 @@ func taskNumber(tx *store.Tx, n int) (*api.Task, string) {
 
 // inSubsets reduces what the store says to what a node has of it that may lack some of the
 // tasks behind published ports. It fails if the node lacks something that it needs. last is
-// its state before, nil after it has connected again.
-func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read time.Time, before, now *reader, restricted map[string]bool) {
+// its state before, nil after it has connected again, and paused are the tasks that have not
+// served all the time since.
+func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read time.Time, before, now *reader, restricted, paused map[string]bool) {
 	near := func(s *api.NodeState, on []api.Attachment) bool {
 		return s != nil && slices.ContainsFunc(on, func(at api.Attachment) bool {
 			n := s.Networks[at.NetworkID]
@@ -235,7 +236,7 @@ func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read t
 				return false
 			case b.NodeID == want.Node.ID:
 				t.Fatalf("the node does not know its own backend %s", b.TaskID)
-			case knew && last.Endpoints[id].Serves(b.TaskID):
+			case knew && last.Endpoints[id].Serves(b.TaskID) && !paused[b.TaskID]:
 				t.Fatalf("the node has lost backend %s", b.TaskID)
 			}
 			return true
@@ -268,6 +269,18 @@ func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read t
 	}
 }
 
+// notePauses adds the backends of a node's state that do not serve now, such as unhealthy ones.
+func notePauses(v *store.View, state *api.NodeState, paused map[string]bool) {
+	for id, e := range state.Endpoints {
+		svc, ok := v.Services.Get(id)
+		for _, b := range e.Backends {
+			if !ok || !wholeEndpoint(svc, v).Serves(b.TaskID) {
+				paused[b.TaskID] = true
+			}
+		}
+	}
+}
+
 // TestJournal plays random histories of a cluster. Nodes that read the journal now and
 // then, some from the beginning and some from later on, have what the store says.
 func TestJournal(t *testing.T) {
@@ -296,10 +309,11 @@ func TestJournal(t *testing.T) {
 		server := &Server{cfg: ServerConfig{Store: s, Hosts: allThere{}}}
 		type session struct {
 			conn
-			sent subscription
-			has  *assembly
-			last *api.NodeState
-			read time.Time // the last time
+			sent   subscription
+			has    *assembly
+			last   *api.NodeState
+			read   time.Time       // the last time
+			paused map[string]bool // backends of last
 		}
 		sessions := map[string]*session{}
 		left := map[string]*assembly{} // what nodes have that lost their leader
@@ -316,6 +330,9 @@ func TestJournal(t *testing.T) {
 				server.sessions[id] = &r.conn
 			}
 			server.refresh(feed.TakeView())
+			for _, r := range sessions {
+				notePauses(s.View(), r.last, r.paused)
+			}
 			id := rapid.SampledFrom([]string{"n1", "n2", "n3"}).Draw(t, "reads")
 			if _, ok := s.View().Nodes.Get(id); !ok {
 				delete(sessions, id) // its session ends
@@ -373,8 +390,8 @@ func TestJournal(t *testing.T) {
 					a.AllowFrom = got.Tasks[id].AllowFrom // see TestRestrictionsStay
 				}
 			}
-			inSubsets(t, s.View(), want, got, r.last, r.read, reads, r.sent.reader, server.journal.shared.restricted)
-			r.last, r.read = got, time.Now()
+			inSubsets(t, s.View(), want, got, r.last, r.read, reads, r.sent.reader, server.journal.shared.restricted, r.paused)
+			r.last, r.read, r.paused = got, time.Now(), map[string]bool{}
 			if d := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{}), cmpopts.IgnoreFields(api.Task{}, "Status", "Unhealthy", "Meta.Version", "Meta.UpdatedAt", "Meta.CreatedAt")); d != "" {
 				t.Fatalf("%s (-store +node)\n%s", id, d)
 			}
