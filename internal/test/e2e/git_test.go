@@ -102,9 +102,16 @@ func TestGit(t *testing.T) {
 	contains(t, push.call("?wait"), "409 ", "token ci (role deploy in stack shop) may not")
 	untouched(t, m, "shop_web", before)
 
-	repo.Git("reset", "--hard", first) // the history is rewritten
-	good := repo.Commit("Next version", "deploy/compose.yml", shopFile(testbed.WebV2, "")+"}")
+	repo.Away.Store(true)
+	contains(t, push.call("?wait"), "409 ", "the server answers 503")
+	repo.Away.Store(false)
+
+	// The history is rewritten, with a commit that never converges. The next push does not wait for it.
+	repo.Git("reset", "--hard", first)
+	stuck := repo.Commit("Never healthy", "deploy/compose.yml", shopFile(testbed.WebV1, ", healthcheck: {test: [CMD, /none], start_period: 1h}")+"}")
 	contains(t, push.call(""), "202 ")
+	shown(t, func() testbed.Result { return m.Shoal("stack", "ls") }, stuck[:7]+" deploying")
+	good := repo.Commit("Next version", "deploy/compose.yml", shopFile(testbed.WebV2, "")+"}")
 	contains(t, push.call("?wait"), "200 ", good)
 	if version, err := ask(outside.HTTP(), url(worker, "8080")); version != "v2" {
 		t.Errorf("after the hook's answer: %q, %v", version, err)
@@ -117,7 +124,7 @@ func TestGit(t *testing.T) {
 	refused(t, m.Shoal("stack", "status", "shop"), "follows no repository")
 }
 
-// TestImageHook: a registry's call brings the new image, and the caller learns of a rollback.
+// TestImageHook: a thousand calls bring the new image once, and the caller learns of a rollback.
 func TestImageHook(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
@@ -137,11 +144,25 @@ func TestImageHook(t *testing.T) {
 	testbed.Must(t, m.Shoal("swarm", "update", "--ui", "ops.test"))
 	testbed.Must(t, m.Shoal("service", "create", "--name", "web", "--publish", "8080:80", "--update-monitor", "1s", "--rollback-monitor", "300ms", "--update-failure-action", "rollback", image))
 	h := newHook(t, m, bed.Client(), m, "--service", "web")
-	push(testbed.WebV2)
-	contains(t, h.call("?wait"), "200 ", `"succeeded"`)
-	if version, err := ask(bed.Client().HTTP(), url(m, "8080")); version != "v2" {
-		t.Errorf("after the hook's answer: %q, %v", version, err)
+	serves := func(want string) {
+		t.Helper()
+		contains(t, h.call("?wait"), "200 ", `"succeeded"`)
+		if version, err := ask(bed.Client().HTTP(), url(m, "8080")); version != want {
+			t.Errorf("after the hook's answer: %q, %v", version, err)
+		}
 	}
+	push(testbed.WebV2)
+	for range 1000 {
+		if answer := h.call(""); !strings.HasPrefix(answer, "202 ") {
+			t.Fatal(answer)
+		}
+	}
+	serves("v2")
+	if audit := testbed.Must(t, m.Shoal("audit")); strings.Count(audit, "update service web") != 1 {
+		t.Errorf("not one update:\n%s", audit)
+	}
+	push(testbed.WebV1) // the tag moves back
+	serves("v1")
 	container := strings.TrimSpace(testbed.Must(t, m.EngineDocker("create", testbed.WebV1)))
 	testbed.Must(t, m.EngineDocker("commit", "--change", `ENTRYPOINT ["/nothing"]`, container, "broken"))
 	push("broken")
