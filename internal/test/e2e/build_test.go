@@ -106,13 +106,9 @@ func TestBuild(t *testing.T) {
 	}
 
 	s.write(t, "src/check", "exit 0")
-	soak := os.Getenv(soakEnv) != ""
-	testbed.Must(t, deploy("two", "shop", "--pull", fmt.Sprint("--detach=", !soak)))
+	testbed.Must(t, deploy("two", "shop", "--pull"))
 	image := strings.TrimSpace(testbed.Must(t, m.Shoal("service", "inspect", "--format", "{{.Spec.TaskTemplate.ContainerSpec.Image}}", "shop_web")))
 	contains(t, testbed.Must(t, bed.Host(1).EngineDocker("image", "inspect", "--format", "{{.Config.Env}}", image)), "VERSION=two")
-	if !soak { // from here on it is an update like any other, and takes a quarter of the time
-		return
-	}
 	serves("two")
 	testbed.Must(t, m.Shoal("service", "rollback", "shop_web"))
 	serves("one")
