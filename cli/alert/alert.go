@@ -8,9 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
-
-	"github.com/docker/go-units"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -75,10 +72,7 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 		Default: "{{.Name}}\t{{.Type}}\t{{.Host}}\t{{.Open}}\t{{.Sent}}\t{{.Error}}",
 	}
 	for _, r := range all {
-		row := format.Row{"Name": r.Name, "Type": string(r.Type), "Host": r.Host, "To": strings.Join(r.To, ","), "Open": r.Open, "Sent": "", "Error": ""}
-		if !r.SentAt.IsZero() {
-			row["Sent"] = strings.ToLower(units.HumanDuration(time.Since(r.SentAt))) + " ago"
-		}
+		row := format.Row{"Name": r.Name, "Type": string(r.Type), "Host": r.Host, "To": strings.Join(r.To, ","), "Open": r.Open, "Sent": format.Ago(r.SentAt), "Error": ""}
 		if r.Problem != "" {
 			row["Error"] = fmt.Sprintf("%d waiting: %s", r.Waiting, r.Problem)
 		}

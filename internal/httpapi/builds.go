@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"net/http"
 	"time"
@@ -17,16 +16,9 @@ const mediaBuild = "application/vnd.shoal.build"
 // buildImage starts a build on a node, and copies frames in both directions until it ends or either side
 // disconnects.
 func (s *server) buildImage(w http.ResponseWriter, r *request) error {
-	kind, raw, err := api.ReadFrame(r.Body)
-	switch {
-	case err != nil:
-		return invalid("read the request: %v", err)
-	case kind != api.FrameOptions:
-		return invalid("the first frame must be the options, not %q", kind)
-	}
-	var build api.BuildRequest
-	if err := json.Unmarshal(raw, &build); err != nil {
-		return badJSON(err)
+	build, err := readOptions[api.BuildRequest](r)
+	if err != nil {
+		return err
 	}
 	if w, err = r.stream(w, buildapi.Allowed(build.BuildSubject)); err != nil {
 		return err

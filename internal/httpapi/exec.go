@@ -25,19 +25,27 @@ type Execs interface {
 	TaskExec(ctx context.Context, nodeID, taskID string, opts api.ExecOptions) (io.ReadWriteCloser, error)
 }
 
+// readOptions reads the first frame of a request that is a stream of them.
+func readOptions[T any](r *request) (options T, err error) {
+	switch kind, raw, err := api.ReadFrame(r.Body); {
+	case err != nil:
+		return options, invalid("read the request: %v", err)
+	case kind != api.FrameOptions:
+		return options, invalid("the first frame must be the options, not %q", kind)
+	default:
+		if err := json.Unmarshal(raw, &options); err != nil {
+			return options, badJSON(err)
+		}
+	}
+	return options, nil
+}
+
 // taskExec starts a command in a task and copies frames in both directions until the
 // command ends or either side disconnects.
 func (s *server) taskExec(w http.ResponseWriter, r *request) error {
-	kind, raw, err := api.ReadFrame(r.Body)
-	var opts api.ExecOptions
-	switch {
-	case err != nil:
-		return invalid("read the request: %v", err)
-	case kind != api.FrameOptions:
-		return invalid("the first frame must be the options, not %q", kind)
-	}
-	if err := json.Unmarshal(raw, &opts); err != nil {
-		return badJSON(err)
+	opts, err := readOptions[api.ExecOptions](r)
+	if err != nil {
+		return err
 	}
 	if opts.Attach {
 		return invalid("field Attach: clients cannot connect to the command of a task; read its logs")

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -42,16 +41,9 @@ func (s *server) runLike(w http.ResponseWriter, r *request) error {
 	if _, err := control.FindService(r.control.Visible(), r.vars["id"]); err != nil {
 		return err
 	}
-	kind, raw, err := api.ReadFrame(r.Body)
-	var opts api.RunOptions
-	switch {
-	case err != nil:
-		return invalid("read the request: %v", err)
-	case kind != api.FrameOptions:
-		return invalid("the first frame must be the options, not %q", kind)
-	}
-	if err := json.Unmarshal(raw, &opts); err != nil {
-		return badJSON(err)
+	opts, err := readOptions[api.RunOptions](r)
+	if err != nil {
+		return err
 	}
 	t, err := serviceapi.NewRun(r.Context(), r.control, r.vars["id"], opts)
 	if err != nil {

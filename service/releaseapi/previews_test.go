@@ -253,7 +253,7 @@ func TestQuotaBeforeFirstDeployment(t *testing.T) {
 	w.must(w.createIn(deploys("shop"), "shop--a", "web", 50))
 }
 
-func TestStandingOrdersEndWithPreview(t *testing.T) {
+func TestHooksAndGitEndWithPreview(t *testing.T) {
 	w := newWorld(t)
 	w.mustPreview(w.Control, "a")
 	for _, stack := range []string{"shop", "shop--a"} {

@@ -5,7 +5,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/client"
@@ -29,18 +28,11 @@ const noDetachKeys = "ctrl-^,ctrl-@,ctrl-],ctrl-@,ctrl-^"
 // Attach connects to the container of a task. If that has not started yet, no output is missed. The caller
 // must close the connection.
 func (e *Executor) Attach(ctx context.Context, taskID string, o api.ExecOptions) (*Attached, error) {
-	found, err := e.find(ctx, labelTaskID+"="+taskID)
+	c, id, err := e.taskContainer(ctx, taskID)
 	if err != nil {
 		return nil, err
 	}
-	if len(found) == 0 {
-		return nil, &engineError{text: "task " + taskID + " has no container", kind: errdefs.ErrNotFound}
-	}
-	c, err := e.engine(ctx)
-	if err != nil {
-		return nil, err
-	}
-	a := &Attached{engine: c, id: found[0].ID, tty: o.TTY}
+	a := &Attached{engine: c, id: id, tty: o.TTY}
 	a.conn, err = c.ContainerAttach(ctx, a.id, container.AttachOptions{Stream: true, Stdin: o.Stdin, Stdout: true, Stderr: true, DetachKeys: noDetachKeys})
 	if err != nil {
 		return nil, translateError(err)

@@ -33,16 +33,22 @@ type Exec struct {
 	ended  atomic.Bool
 }
 
-// Exec starts a command in a task's container. The caller must close it.
-func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (*Exec, error) {
+// taskContainer returns the engine, and the ID of a task's container on it.
+func (e *Executor) taskContainer(ctx context.Context, taskID string) (*client.Client, string, error) {
 	found, err := e.find(ctx, labelTaskID+"="+taskID)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if len(found) == 0 {
-		return nil, &engineError{text: "task " + taskID + " has no container", kind: errdefs.ErrNotFound}
+		return nil, "", &engineError{text: "task " + taskID + " has no container", kind: errdefs.ErrNotFound}
 	}
 	c, err := e.engine(ctx)
+	return c, found[0].ID, err
+}
+
+// Exec starts a command in a task's container. The caller must close it.
+func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (*Exec, error) {
+	c, id, err := e.taskContainer(ctx, taskID)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +57,7 @@ func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (
 	if o.Size != (api.Size{}) {
 		size = &[2]uint{o.Size.Height, o.Size.Width}
 	}
-	made, err := c.ContainerExecCreate(ctx, found[0].ID, container.ExecOptions{
+	made, err := c.ContainerExecCreate(ctx, id, container.ExecOptions{
 		User: o.User, Privileged: o.Privileged, Tty: o.TTY, Env: o.Env, WorkingDir: o.Dir, Cmd: o.Cmd, ConsoleSize: size,
 		AttachStdin: o.Stdin && !o.Detach, AttachStdout: !o.Detach, AttachStderr: !o.Detach,
 	})

@@ -12,30 +12,37 @@ import (
 	"shoal/internal/api"
 )
 
-// Hooks and stacks that follow a repository are standing orders: the cluster carries them out again and again, each
-// time with the rights that their requester has then. They end with the requester's token.
+// The cluster acts for hooks and for stacks that follow a repository again and again, each time with the rights that
+// their requester has then. That ends with the requester's token.
 
 // Repositories reads git repositories.
 type Repositories interface {
 	Fetch(ctx context.Context, f api.GitFetch) (api.GitCommit, error)
 }
 
-// Requester returns the caller as a standing order stores them.
+// Requester returns the caller as a hook or git stack stores them.
 func (c *Control) Requester() *api.Requester { return c.caller.Requester() }
 
 // Caller returns whom the Control works for.
 func (c *Control) Caller() access.Caller { return c.caller }
 
-// standingLogin is how long the login of a person counts for one run of their standing order: longer than any takes.
-const standingLogin = 48 * time.Hour
+// CallerName returns the caller without their address, which only the audit log shows.
+func (c *Control) CallerName() string {
+	who := c.caller
+	who.From = ""
+	return who.String()
+}
 
-// For returns the Control of a standing order's requester.
+// behalfLogin is how long the login of a person counts for one deployment on their behalf: longer than any takes.
+const behalfLogin = 48 * time.Hour
+
+// For returns the Control of the requester of a hook or git stack.
 func (c *Control) For(r *api.Requester) (*Control, error) {
 	if r == nil {
 		return c.As(access.Caller{})
 	}
 	caller := access.OnBehalfOf(r)
-	caller.Expires = c.Now().Add(standingLogin)
+	caller.Expires = c.Now().Add(behalfLogin)
 	return c.As(caller)
 }
 
