@@ -89,6 +89,7 @@ type Cluster struct {
 	// networks had any get one with their first such network.
 	IPv6Pool     netip.Prefix `json:",omitzero"`
 	DataPathPort uint32       // UDP port of the tunnels between nodes
+	Underlay     Underlay     `json:",omitzero"`
 	// GossipKeys encrypt gossip between nodes. The first one encrypts, all decrypt: a
 	// new key reaches every node before it is used.
 	GossipKeys      [][]byte
@@ -212,9 +213,10 @@ type Node struct {
 	NoEngine bool `json:",omitempty"`
 	// HostUp is set while the node is DOWN although its host answers: only its daemon is
 	// away, and its containers go on.
-	HostUp   bool   `json:",omitempty"`
-	Addr     string // host:port of its only TLS port
-	DataPath string // address that tunnels to it end at
+	HostUp   bool         `json:",omitempty"`
+	Addr     string       // host:port of its only TLS port
+	DataPath string       // address that tunnels to it end at
+	Underlay NodeUnderlay `json:",omitzero"`
 	// Networkless is the reason why its tasks cannot use the cluster's networks; "" if
 	// they can.
 	Networkless string `json:",omitempty"`

@@ -235,7 +235,11 @@ type Peer struct {
 	WireGuard WireGuard `json:",omitzero"`
 	Down      bool      `json:",omitempty"` // the managers consider it DOWN
 	// Networkless is set if it has none of the cluster's networks.
-	Networkless bool `json:",omitempty"`
+	Networkless bool         `json:",omitempty"`
+	Underlay    NodeUnderlay `json:",omitzero"`
+	// Relay and Metered are set by RelayLabel and MeteredLabel.
+	Relay   bool `json:",omitempty"`
+	Metered bool `json:",omitempty"`
 }
 
 // WireGuard is what other nodes need to exchange encrypted traffic with a node. Private

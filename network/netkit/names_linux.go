@@ -24,6 +24,9 @@ const EncryptedTunnel = Tunnel + "e"
 // begin with Tunnel: containers' packets do not leave by it directly.
 const WireGuard = "shoalwg"
 
+// Underlay is the device that carries all traffic between nodes, in clusters that ask for it.
+const Underlay = "shoalnet"
+
 // TunnelOverhead is what the tunnel adds to a packet: outer IP, UDP and VXLAN
 // headers, and the inner Ethernet header.
 const TunnelOverhead = 20 + 8 + 8 + 14
