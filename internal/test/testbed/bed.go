@@ -42,6 +42,8 @@ type Bed struct {
 	log    *zap.Logger
 	hosts  []*Host
 	client *Host
+	sites  []*Site
+	bare   bool    // no engines are started
 	ground *Host   // the switch's network namespace, see network.go
 	images *[]byte // for each engine, see preload.go; may be nil
 	lateGC bool    // for the hosts' programs
@@ -105,6 +107,9 @@ func build(state State, log *zap.Logger) *Bed {
 		b.hosts = append(b.hosts, &Host{bed: b, Name: fmt.Sprintf("h%d", i+1), index: i})
 	}
 	b.number()
+	for _, site := range state.Sites {
+		b.buildSite(site)
+	}
 	return b
 }
 
@@ -136,10 +141,11 @@ func (b *Bed) Host(i int) *Host { return b.hosts[i] }
 // the outside world: a published service must see its address.
 func (b *Bed) Client() *Host { return b.client }
 
-// Lookup returns the host with the given name; the client is one of them.
+// Lookup returns the host with the given name; the client and the routers of
+// sites are among them.
 func (b *Bed) Lookup(name string) (*Host, error) {
-	for _, h := range append([]*Host{b.client}, b.hosts...) {
-		if h.Name == name {
+	for _, h := range b.all() {
+		if h.Name == name && h != b.ground {
 			return h, nil
 		}
 	}
@@ -147,7 +153,11 @@ func (b *Bed) Lookup(name string) (*Host, error) {
 }
 
 func (b *Bed) all() []*Host {
-	return append([]*Host{b.ground, b.client}, b.hosts...)
+	all := append([]*Host{b.ground, b.client}, b.hosts...)
+	for _, s := range b.sites {
+		all = append(all, s.routers...)
+	}
+	return all
 }
 
 // Up creates the hosts and starts their engines. If it fails, only the bed's
@@ -177,7 +187,7 @@ func (b *Bed) Up(ctx context.Context) (err error) {
 			if err := h.make(gctx); err != nil {
 				return fmt.Errorf("make %s: %w", h.Name, err)
 			}
-			if h == b.client {
+			if h == b.client || b.bare {
 				return nil
 			}
 			if b.images != nil {

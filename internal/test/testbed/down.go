@@ -59,6 +59,7 @@ func (b *Bed) endHosts(ctx context.Context) error {
 		}
 	}
 	for _, h := range b.all() {
+		h.stopForwarder()
 		h.pid = 0
 	}
 	// The kernel removes namespaces asynchronously, but this end of the cable

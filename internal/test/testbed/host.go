@@ -29,6 +29,9 @@ type Host struct {
 	pid   int    // process 1 of the host, 0 until it is started
 	shoal string // the host's own binary, "" for the bed's
 	root  string // where this machine sees the host's programs, "" if they are its own
+
+	behind *Host     // its router, nil on the public network
+	slow   *slowLink // nil unless this process slows its link
 }
 
 // IPv6 returns the host's IPv6 address, which ends in the IPv4 one.

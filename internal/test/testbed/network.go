@@ -1,10 +1,12 @@
 package testbed
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 
 	"github.com/vishvananda/netlink"
@@ -33,56 +35,58 @@ func (b *Bed) makeGround() error {
 	if err := g.hold(); err != nil {
 		return err
 	}
-	if err := g.OnNetwork(func() error {
-		for key, value := range map[string]string{
-			"ip_forward": "1",
-			// ICMP errors are rate-limited by default, and connections whose
-			// error is missing time out.
-			"icmp_ratemask": "0",
-		} {
-			if err := os.WriteFile("/proc/sys/net/ipv4/"+key, []byte(value), 0); err != nil {
-				return err
-			}
-		}
-		err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte("0"), 0)
-		if errors.Is(err, fs.ErrNotExist) { // without br_netfilter there is nothing to disable
-			return nil
-		}
-		return err
-	}); err != nil {
-		return fmt.Errorf("set up the gateway: %w", err)
-	}
-	inside, err := g.netlink()
-	if err != nil {
+	if err := g.makeGateway(b.state.Subnet); err != nil {
 		return err
 	}
-	defer inside.Close()
-	bridge := &netlink.Bridge{LinkAttrs: attrs(bridgeName)}
-	if err := inside.LinkAdd(bridge); err != nil {
-		return fmt.Errorf("add bridge: %w", err)
-	}
-	if err := raise(inside, "lo", nil); err != nil {
-		return err
-	}
-	if err := raise(inside, bridgeName, b.network(gatewayNumber)); err != nil {
-		return err
-	}
-
 	outside, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		return fmt.Errorf("open netlink: %w", err)
 	}
 	defer outside.Close()
-	if err := b.plug(b.state.link(), b.state.link(), netlink.NsPid(os.Getpid())); err != nil {
+	if err := g.plug(b.state.link(), b.state.link(), netlink.NsPid(os.Getpid())); err != nil {
 		return err
 	}
-	return raise(outside, b.state.link(), b.network(machineNumber))
+	return raise(outside, b.state.link(), masked(b.state.address(machineNumber)))
 }
 
-// plug connects an interface in another namespace to the bridge; port is the
-// name of the bridge's end.
-func (b *Bed) plug(port, name string, peer netlink.NsPid) error {
-	ground, err := b.ground.netlink()
+// makeGateway gives the host a bridge with the first address of a subnet, and
+// lets it forward packets.
+func (h *Host) makeGateway(subnet netip.Prefix) error {
+	// ICMP errors are rate-limited by default, and connections whose error is
+	// missing time out.
+	if err := errors.Join(h.sysctl("ipv4/ip_forward", "1"), h.sysctl("ipv4/icmp_ratemask", "0")); err != nil {
+		return err
+	}
+	// Without br_netfilter there is nothing to disable.
+	if err := h.sysctl("bridge/bridge-nf-call-iptables", "0"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	inside, err := h.netlink()
+	if err != nil {
+		return err
+	}
+	defer inside.Close()
+	// Without an address of its own, a bridge changes it as ports come and go.
+	la := attrs(bridgeName)
+	la.HardwareAddr = append(net.HardwareAddr{2, 0}, nth(subnet, gatewayNumber).AsSlice()...)
+	if err := inside.LinkAdd(&netlink.Bridge{LinkAttrs: la}); err != nil {
+		return fmt.Errorf("add bridge: %w", err)
+	}
+	if err := raise(inside, "lo", nil); err != nil {
+		return err
+	}
+	return raise(inside, bridgeName, masked(nth(subnet, gatewayNumber)))
+}
+
+// sysctl changes one of the host's settings below /proc/sys/net.
+func (h *Host) sysctl(key, value string) error {
+	return h.OnNetwork(func() error { return os.WriteFile("/proc/sys/net/"+key, []byte(value), 0) })
+}
+
+// plug connects an interface in another namespace to the host's bridge; port is
+// the name of the bridge's end.
+func (h *Host) plug(port, name string, peer netlink.NsPid) error {
+	ground, err := h.netlink()
 	if err != nil {
 		return err
 	}
@@ -104,11 +108,6 @@ func attrs(name string) netlink.LinkAttrs {
 	la := netlink.NewLinkAttrs()
 	la.Name = name
 	return la
-}
-
-// network returns the n-th address of the subnet, with its mask.
-func (b *Bed) network(n int) *net.IPNet {
-	return &net.IPNet{IP: b.state.address(n).AsSlice(), Mask: net.CIDRMask(b.state.Subnet.Bits(), 32)}
 }
 
 // raise assigns an address to a link, if there is one, and sets the link up.
@@ -133,9 +132,14 @@ func (h *Host) OnNetwork(fn func() error) error { return enter(h.pid, unix.CLONE
 
 // connect connects the host to the bed's network.
 func (h *Host) connect() error {
-	if err := h.bed.plug(h.Name, portName, netlink.NsPid(h.pid)); err != nil {
+	if err := h.upstream().plug(h.Name, portName, netlink.NsPid(h.pid)); err != nil {
 		return err
 	}
+	return h.configure()
+}
+
+// configure gives the host its addresses and its default route. Sites have no IPv6.
+func (h *Host) configure() error {
 	inside, err := h.netlink()
 	if err != nil {
 		return err
@@ -144,11 +148,10 @@ func (h *Host) connect() error {
 	if err := raise(inside, "lo", nil); err != nil {
 		return err
 	}
-	address := &net.IPNet{IP: h.IP.AsSlice(), Mask: net.CIDRMask(h.bed.state.Subnet.Bits(), 32)}
-	if err := raise(inside, portName, address); err != nil {
+	if err := raise(inside, portName, masked(h.IP)); err != nil {
 		return err
 	}
-	if _, err := os.Stat("/proc/sys/net/ipv6"); err == nil {
+	if _, err := os.Stat("/proc/sys/net/ipv6"); err == nil && h.behind == nil {
 		link, err := inside.LinkByName(portName)
 		if err != nil {
 			return fmt.Errorf("find %s: %w", portName, err)
@@ -159,7 +162,7 @@ func (h *Host) connect() error {
 			return fmt.Errorf("give %s the address %s: %w", h.Name, h.IPv6(), err)
 		}
 	}
-	gateway := h.bed.state.address(gatewayNumber).AsSlice()
+	gateway := nth(netip.PrefixFrom(h.IP, 24), gatewayNumber).AsSlice()
 	if err := inside.RouteReplace(&netlink.Route{Gw: gateway}); err != nil {
 		return fmt.Errorf("route to %s: %w", net.IP(gateway), err)
 	}
@@ -176,19 +179,34 @@ func (h *Host) LinkUp() error { return h.port((*netlink.Handle).LinkSetUp) }
 // port changes the bridge's end of the cable, so that the host keeps its own
 // settings and sees a lost carrier.
 func (h *Host) port(act func(*netlink.Handle, netlink.Link) error) error {
-	ground, err := h.bed.ground.netlink()
+	return h.upstream().onLink(h.Name, act)
+}
+
+// upstream returns the switch or router whose bridge the host is connected to.
+func (h *Host) upstream() *Host { return cmp.Or(h.behind, h.bed.ground) }
+
+// onLink calls act for one of the host's interfaces.
+func (h *Host) onLink(name string, act func(*netlink.Handle, netlink.Link) error) error {
+	nl, err := h.netlink()
 	if err != nil {
 		return err
 	}
-	defer ground.Close()
-	link, err := ground.LinkByName(h.Name)
-	if err != nil {
-		return fmt.Errorf("find the cable of %s: %w", h.Name, err)
+	defer nl.Close()
+	link, err := nl.LinkByName(name)
+	if err == nil {
+		err = act(nl, link)
 	}
-	if err := act(ground, link); err != nil {
-		return fmt.Errorf("switch the cable of %s: %w", h.Name, err)
+	if err != nil {
+		return fmt.Errorf("interface %s of %s: %w", name, h.Name, err)
 	}
 	return nil
+}
+
+// attach makes one of the host's interfaces a port of one of its bridges.
+func (h *Host) attach(port, bridge string) error {
+	return h.onLink(port, func(nl *netlink.Handle, link netlink.Link) error {
+		return nl.LinkSetMaster(link, &netlink.Bridge{LinkAttrs: attrs(bridge)})
+	})
 }
 
 // netlink opens a netlink handle in the host's network namespace.

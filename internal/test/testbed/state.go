@@ -26,6 +26,9 @@ type State struct {
 	Shoal  string       `json:"shoal,omitempty"`
 	Engine string       `json:"engine,omitempty"` // directory of an engine to use instead of the machine's
 	Owner  Owner        `json:"owner,omitzero"`
+
+	Sites    []*siteState `json:"sites,omitempty"`
+	Assigned int          `json:"assigned,omitempty"` // how many public addresses sites have got
 }
 
 // Owner is the process that a temporary bed belongs to. The start time
@@ -71,11 +74,7 @@ const (
 )
 
 // address returns the n-th address of the bed's subnet.
-func (s State) address(n int) netip.Addr {
-	a := s.Subnet.Addr().As4()
-	a[3] = byte(n)
-	return netip.AddrFrom4(a)
-}
+func (s State) address(n int) netip.Addr { return nth(s.Subnet, n) }
 
 // link returns the name of the bed's only interface in the machine's own
 // namespace.

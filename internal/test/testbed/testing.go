@@ -54,6 +54,7 @@ type options struct {
 	binary string
 	flags  []string
 	images bool
+	bare   bool
 }
 
 // Option changes what Start does.
@@ -70,6 +71,9 @@ func WithFlags(flags ...string) Option { return func(o *options) { o.flags = fla
 
 // WithoutImages imports no images.
 func WithoutImages() Option { return func(o *options) { o.images = false } }
+
+// WithoutEngines makes hosts that are only on the network, without engines and daemons.
+func WithoutEngines() Option { return func(o *options) { *o = options{bare: true} } }
 
 // Start creates n hosts for a test, each with an engine that has the test
 // images and a shoal daemon that is in no swarm yet. They are removed when the
@@ -104,7 +108,7 @@ func Start(t testing.TB, n int, opts ...Option) *Bed {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { bed.finish(t) })
-	bed.lateGC = true
+	bed.lateGC, bed.bare = true, o.bare
 	if o.shoal { // tests of the engine alone use its own ways
 		if bed.reexec, err = ownReexec(); err != nil {
 			log.Warn("engines start themselves for each container, which takes long", zap.Error(err))
@@ -144,6 +148,17 @@ func (b *Bed) importFirst(ctx context.Context) error {
 		webFiles.Store(&files)
 	}
 	return err
+}
+
+// Behind moves hosts to a new site with the subnet 192.168.1.0/24.
+func Behind(t testing.TB, nat NAT, hosts ...*Host) *Site {
+	t.Helper()
+	bed := hosts[0].bed
+	site, err := bed.AddSite(t.Context(), SiteConfig{Name: fmt.Sprintf("site%d", len(bed.sites)+1), NAT: nat}, hosts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return site
 }
 
 // AddImages imports the test images on a host that was started without them.

@@ -76,10 +76,13 @@ func app() *cli.App {
 				"stop":  (*testbed.Host).StopShoal,
 				"kill":  (*testbed.Host).KillShoal,
 			}),
-			control("cable", "pull a host's network cable (down) or put it back (up)", map[string]action{
+			control("cable", "pull the network cable of a host or site (down) or put it back (up)", map[string]action{
 				"up":   func(h *testbed.Host, _ context.Context) error { return h.LinkUp() },
 				"down": func(h *testbed.Host, _ context.Context) error { return h.LinkDown() },
 			}),
+			{Name: "traffic", Usage: "count the bytes on the link of a host or site", ArgsUsage: "HOST", Action: traffic},
+			siteCommand(),
+			slowCommand(),
 		},
 	}
 }
@@ -169,6 +172,9 @@ func show(bed *testbed.Bed) error {
 		fmt.Printf("%-7s %-15s engine: %-5t shoal: %-5t unix://%s\n", h.Name, h.IP, engine, shoal, h.Socket())
 	}
 	fmt.Printf("%-7s %s\n", bed.Client().Name, bed.Client().IP)
+	for _, s := range bed.Sites() {
+		fmt.Printf("%-7s %-15s %s NAT for %s\n", s.Config().Name, s.Router().IP, s.Config().NAT, s.Config().Subnet)
+	}
 	return nil
 }
 

@@ -1,0 +1,106 @@
+package testbed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+)
+
+// Faults are the ways in which a site's router hinders traffic.
+type Faults struct {
+	// BlockUDP drops all UDP, as the firewalls of offices do.
+	BlockUDP bool `json:"blockUDP,omitempty"`
+	// MTU limits packets in both directions; 0 for no limit. The router
+	// fragments larger ones, or answers them with ICMP.
+	MTU int `json:"mtu,omitempty"`
+	// BlackHole drops those fragments and ICMP messages.
+	BlackHole bool `json:"blackHole,omitempty"`
+	// Portal makes the router a captive portal: it answers every new TCP
+	// connection with an HTTP redirect, and forwards nothing.
+	Portal bool `json:"portal,omitempty"`
+}
+
+// portalScript answers a connection, and reads on so that closing it sends no reset.
+const portalScript = `printf 'HTTP/1.1 302 Found\r\nLocation: http://portal.example/login\r\nContent-Length: 0\r\n\r\n'; cat >/dev/null`
+
+// SetFaults replaces the faults of the site's router. It keeps its mappings.
+func (s *Site) SetFaults(ctx context.Context, f Faults) error {
+	if f.MTU != 0 && (f.MTU < 576 || f.MTU > 1500) {
+		return fmt.Errorf("MTU %d: use 576 to 1500", f.MTU)
+	}
+	r := s.Router()
+	if f.Portal {
+		if err := r.startPortal(ctx); err != nil {
+			return err
+		}
+	}
+	s.state.Faults = f
+	return errors.Join(
+		r.setTable(ctx, "faults", f.rules()), r.setTable(ctx, "netdev faults", f.linkRules()), s.setMTU(), s.bed.state.write(),
+	)
+}
+
+func (f Faults) rules() (rules string) {
+	if f.BlockUDP {
+		rules += "\nchain firewall { type filter hook forward priority filter; meta l4proto udp drop; }"
+	}
+	if f.BlackHole {
+		rules += "\nchain silent { type filter hook output priority filter; icmp type destination-unreachable drop; }"
+	}
+	if f.Portal {
+		rules += "\nchain portal { type nat hook prerouting priority dstnat; iif br0 meta l4proto tcp redirect to :80; }"
+		rules += "\nchain closed { type filter hook forward priority filter; policy drop; }"
+	}
+	return rules
+}
+
+// linkRules drops fragments as they leave: in the hooks of IP, conntrack has reassembled them.
+func (f Faults) linkRules() (rules string) {
+	if f.BlackHole {
+		for _, link := range []string{portName, bridgeName} {
+			rules += fmt.Sprintf("\nchain %[1]s { type filter hook egress device %[1]s priority filter; ip frag-off & 0x3fff != 0 drop; }", link)
+		}
+	}
+	return rules
+}
+
+// setMTU limits the router's routes. The MTU of a veth would not do: it lets
+// packets pass that are yet to be segmented, and answers none.
+func (s *Site) setMTU() error {
+	nl, err := s.Router().netlink()
+	if err != nil {
+		return err
+	}
+	defer nl.Close()
+	routes, err := nl.RouteList(nil, netlink.FAMILY_V4)
+	for _, route := range routes {
+		route.MTU, route.Flags = s.state.Faults.MTU, 0
+		err = errors.Join(err, nl.RouteReplace(&route))
+	}
+	if err != nil {
+		return fmt.Errorf("set the MTU of %s: %w", s.state.Name, err)
+	}
+	return nil
+}
+
+// startPortal starts the portal's server, unless it runs.
+func (h *Host) startPortal(ctx context.Context) error {
+	if up, err := h.running(func(argv []string) bool { return slices.Contains(argv, portalScript) }); up || err != nil {
+		return err
+	}
+	d, err := h.startDaemon("portal.log", "busybox", "nc", "-ll", "-p", "80", "-e", "/bin/sh", "-c", portalScript)
+	if err != nil {
+		return err
+	}
+	return d.await(ctx, func(ctx context.Context) error {
+		conn, err := h.Dial(ctx, "tcp", net.JoinHostPort("localhost", "80"))
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}
