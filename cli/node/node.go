@@ -224,6 +224,12 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
+	for _, label := range in.List("label-add") {
+		key, value, _ := strings.Cut(label, "=")
+		if err := api.UnknownNodeSetting(map[string]string{key: value}); err != nil {
+			cli.Warn([]string{"Warning: " + err.Error()})
+		}
+	}
 	fmt.Fprintln(cli.Out, in.Args[0])
 	if in.Bool("wait") {
 		return awaitDrain(ctx, cli, node)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -24,10 +25,7 @@ func Commands() []command.Spec {
 		{Name: "join", Args: "HOST:PORT", Usage: "Join a swarm as a node and/or manager", Flags: joinFlags(), Arity: command.One, Run: runJoin},
 		{
 			Name: "join-token", Args: "(worker|manager)", Usage: "Manage join tokens", Arity: command.One, Run: runJoinToken,
-			Flags: flags.Set{
-				flags.Bool("quiet", "q", "Only display token"),
-				flags.Bool("rotate", "", "Rotate join token"),
-			},
+			Flags: joinTokenFlags(),
 		},
 		{
 			Name: "leave", Usage: "Leave the swarm", Arity: command.None, Run: command.Connected(runLeave),
@@ -222,7 +220,11 @@ func runJoinToken(ctx context.Context, cli *command.CLI, in command.Input) error
 	if err != nil {
 		return err
 	}
+	if in.AnyChanged(extraTokenFlags...) {
+		return runExtraToken(ctx, cli, in)
+	}
 	if in.Bool("rotate") {
+		revoked := validTokens(ctx, cli, role)
 		cluster, err := api.SwarmInspect(ctx)
 		if err != nil {
 			return err
@@ -230,6 +232,9 @@ func runJoinToken(ctx context.Context, cli *command.CLI, in command.Input) error
 		rotate := swarm.UpdateFlags{RotateWorkerToken: role == "worker", RotateManagerToken: role == "manager"}
 		if err := api.SwarmUpdate(ctx, cluster.Version, cluster.Spec, rotate); err != nil {
 			return err
+		}
+		if len(revoked) > 0 {
+			fmt.Fprintf(cli.Err, "These additional join tokens are revoked, too: %s\n", strings.Join(revoked, ", "))
 		}
 		if !in.Bool("quiet") {
 			fmt.Fprintf(cli.Out, "Successfully rotated %s join token.\n\n", role)

@@ -109,9 +109,11 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 		}
 		if flags.RotateWorkerToken {
 			cl.JoinTokens.Worker = rotated(cl.JoinTokens.Worker, worker)
+			cl.ExtraTokens = withoutRole(cl.ExtraTokens, swarm.NodeRoleWorker) // no earlier token works after a rotation
 		}
 		if flags.RotateManagerToken {
 			cl.JoinTokens.Manager = rotated(cl.JoinTokens.Manager, manager)
+			cl.ExtraTokens = withoutRole(cl.ExtraTokens, swarm.NodeRoleManager)
 		}
 		cl.Lock = nextLock(cl.Lock, spec.EncryptionConfig.AutoLockManagers, flags.RotateManagerUnlockKey, key)
 		if cl.Lock.Pending != "" && len(cl.Lock.Previous) >= maxPreviousKeys {

@@ -59,7 +59,7 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 		if cl == nil {
 			return control.ErrNoCluster
 		}
-		role, err := roleOf(token, cl)
+		role, labels, err := termsOf(token, cl, c.Now())
 		if err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 		}
 		return tx.Put(&api.Node{
 			Meta:        api.Meta{ID: nodeID},
-			Spec:        swarm.NodeSpec{Annotations: swarm.Annotations{Labels: map[string]string{}}, Role: role, Availability: a.Availability},
+			Spec:        swarm.NodeSpec{Annotations: swarm.Annotations{Labels: labels}, Role: role, Availability: a.Availability},
 			Role:        role,
 			Description: a.Description,
 			Status:      swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: hostOf(a.Addr)},
@@ -123,7 +123,8 @@ func TokenRole(c *control.Control, text string) (swarm.NodeRole, error) {
 	if cl == nil {
 		return "", control.ErrNoCluster
 	}
-	return roleOf(token, cl)
+	role, _, err := termsOf(token, cl, c.Now())
+	return role, err
 }
 
 // roleOf returns the role that a token is for. It rejects tokens that were rotated or

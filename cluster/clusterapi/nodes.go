@@ -75,6 +75,9 @@ func UpdateNode(ctx context.Context, c *control.Control, ref string, version uin
 		if n.Version != version {
 			return control.ErrOutOfSequence
 		}
+		if err := checkNodeLabels(spec.Labels, n.Spec.Labels); err != nil {
+			return err
+		}
 		if n.Spec.Role == swarm.NodeRoleManager && spec.Role == swarm.NodeRoleWorker {
 			if err := checkDemote(c, tx, n); err != nil {
 				return err

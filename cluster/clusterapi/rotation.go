@@ -151,7 +151,7 @@ func rotateOnce(ctx context.Context, c *control.Control) (waiting []string, err 
 			// Tokens of the old root do not match the new one, and a root is often
 			// rotated because a secret leaked.
 			token := func() string { return ca.Token{Digest: ca.Digest(root), Secret: ca.NewSecret()}.String() }
-			done.JoinTokens = swarm.JoinTokens{Worker: token(), Manager: token()}
+			done.JoinTokens, done.ExtraTokens = swarm.JoinTokens{Worker: token(), Manager: token()}, nil
 		}
 		return tx.Put(done)
 	})

@@ -110,6 +110,8 @@ type Cluster struct {
 	Lock     Lock // encrypts the managers' disks
 	// AddressHolders has the nodes that the floating addresses are assigned to.
 	AddressHolders []AddressHolder `json:",omitempty"`
+	// ExtraTokens are the join tokens beside JoinTokens, oldest first.
+	ExtraTokens []JoinToken `json:",omitempty"`
 	// BackupAt is when the last backup was saved that a client found complete.
 	BackupAt time.Time `json:",omitzero"`
 	// Since is the version of the last change by a user, if the managers have changed

@@ -44,7 +44,8 @@ func TestFormats(t *testing.T) {
 		"quota-change": new(QuotaChange), "quota-status": new(QuotaStatus),
 		"policy-summary": new(PolicySummary), "policy-problem": new(PolicyProblem),
 		"token-request": new(TokenRequest), "token-change": new(TokenChange), "token-secret": new(TokenSecret), "token-summary": new(TokenSummary), "permission": new(Permission),
-		"address-status": new(AddressStatus),
+		"address-status":     new(AddressStatus),
+		"join-token-request": new(JoinTokenRequest), "join-token-secret": new(JoinTokenSecret),
 		// Exchanged with nodes.
 		"node-image": new(NodeImage), "image-info": new(ImageInfo), "image-source": new(ImageSource),
 		// Frames of an exec stream.

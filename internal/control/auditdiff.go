@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -153,13 +154,39 @@ func nodeChanges(was, is *api.Node) []string {
 	facts := func(n *api.Node) []fact {
 		return []fact{{"role", string(n.Spec.Role)}, {"availability", string(n.Spec.Availability)}}
 	}
-	return append(factChanges(facts(was), facts(is)), specs.NameChanges("label ", was.Spec.Labels, is.Spec.Labels)...)
+	a, b, shown := was.Spec.Labels, is.Spec.Labels, api.NodeSettingLabels()
+	return slices.Concat(factChanges(facts(was), facts(is)), factChanges(labelFacts(a, shown), labelFacts(b, shown)), specs.NameChanges("label ", a, b, shown...))
+}
+
+// joinTokenChanges lists the additional join tokens that were made and removed.
+func joinTokenChanges(was, is []api.JoinToken) (out []string) {
+	has := func(all []api.JoinToken, id string) bool {
+		return slices.ContainsFunc(all, func(t api.JoinToken) bool { return t.ID == id })
+	}
+	for _, t := range was {
+		if !has(is, t.ID) {
+			out = append(out, "join token "+t.ID+" removed")
+		}
+	}
+	for _, t := range is {
+		if has(was, t.ID) {
+			continue
+		}
+		until := "that does not expire"
+		if !t.Expires.IsZero() {
+			until = "until " + t.Expires.Format(time.RFC3339)
+		}
+		out = append(out, fmt.Sprintf("join token %s for %ss %s", t.ID, t.Role, until))
+		out = append(out, specs.NameChanges("its label ", nil, t.Labels)...)
+	}
+	return out
 }
 
 func clusterChanges(was, is *api.Cluster) []string {
 	out := factChanges(labelFacts(was.Spec.Labels, shownClusterLabels), labelFacts(is.Spec.Labels, shownClusterLabels))
 	out = append(out, specs.NameChanges("label ", was.Spec.Labels, is.Spec.Labels, shownClusterLabels...)...)
 	out = append(out, specs.FieldChanges(was.Spec, is.Spec, "Annotations")...)
+	out = append(out, joinTokenChanges(was.ExtraTokens, is.ExtraTokens)...)
 	for _, c := range []struct {
 		what    string
 		changed bool

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -81,6 +82,10 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 	}
 	if !slices.Contains(features, api.FeatureAlerts) && v.Receivers.Len() > 0 {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has receivers of alerts, a feature which " + remedy)
+	}
+	if c := v.Cluster(); c != nil && !slices.Contains(features, api.FeatureJoinTokens) &&
+		slices.ContainsFunc(c.ExtraTokens, func(t api.JoinToken) bool { return !t.Expired(time.Now()) }) {
+		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has additional join tokens, a feature which " + remedy)
 	}
 	if what := newStackObjects(v); what != "" && !slices.Contains(features, api.FeatureStacks) {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has " + what + ", a feature which " + remedy)

@@ -1,0 +1,172 @@
+package swarm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/format"
+	"shoal/cli/spec"
+	"shoal/internal/api"
+)
+
+const joinTokensPath = "/shoal/join-tokens"
+
+func joinTokenFlags() flags.Set {
+	return flags.Set{
+		flags.Text("format", "", format.Usage),
+		flags.Many("label", "", "list", `Make an additional token whose nodes get this label ("key=value")`, spec.ParseLabel),
+		flags.Bool("list", "", "List the additional tokens"),
+		flags.Bool("quiet", "q", "Only display token"),
+		flags.Span("remove-after", "Make an additional token whose nodes are removed when they have been down for this long"),
+		flags.List("revoke", "", "Revoke the additional token with this ID"),
+		flags.Bool("rotate", "", "Rotate join token"),
+		flags.Span("ttl", "Make an additional token that expires after this time, such as 24h or 30d"),
+	}
+}
+
+// extraTokenFlags are those for additional join tokens.
+var extraTokenFlags = []string{"format", "label", "list", "remove-after", "revoke", "ttl"}
+
+func runExtraToken(ctx context.Context, cli *command.CLI, in command.Input) error {
+	makes, lists, revokes := in.AnyChanged("label", "remove-after", "ttl"), in.Bool("list"), in.Changed("revoke")
+	var run func(context.Context, *command.CLI, command.Input) error
+	switch {
+	case in.Changed("format") && !lists:
+		return errors.New("--format is for --list")
+	case in.Bool("rotate") || makes && lists || makes && revokes || lists && revokes || !makes && !lists && !revokes:
+		return errors.New("choose one: make a token (--ttl, --label, --remove-after), --list, --revoke or --rotate")
+	case lists:
+		run = listTokens
+	case revokes:
+		run = revokeTokens
+	default:
+		run = makeToken
+	}
+	err := run(ctx, cli, in)
+	if errdefs.IsNotFound(err) && strings.Contains(err.Error(), "page not found") {
+		return errors.New("the leader's version of shoal has no additional join tokens; upgrade it")
+	}
+	return err
+}
+
+func tokenRequest(in command.Input) (api.JoinTokenRequest, error) {
+	req := api.JoinTokenRequest{Role: swarm.NodeRole(in.Args[0]), TTL: flags.Get[time.Duration](in.Set, "ttl"), Labels: map[string]string{}}
+	if in.Changed("ttl") && req.TTL == 0 {
+		return req, errors.New("--ttl 0: leave it out for a token that does not expire")
+	}
+	for _, label := range in.List("label") {
+		key, value, _ := strings.Cut(label, "=")
+		req.Labels[key] = value
+	}
+	if in.Changed("remove-after") {
+		req.Labels[api.RemoveAfterLabel] = shortDuration(flags.Get[time.Duration](in.Set, "remove-after"))
+	}
+	return req, nil
+}
+
+// shortDuration writes 1h instead of 1h0m0s.
+func shortDuration(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}
+
+func makeToken(ctx context.Context, cli *command.CLI, in command.Input) error {
+	req, err := tokenRequest(in)
+	if err != nil {
+		return err
+	}
+	var made api.JoinTokenSecret
+	if err := cli.Ask(ctx, http.MethodPost, joinTokensPath, req, &made); err != nil {
+		return err
+	}
+	if in.Bool("quiet") {
+		fmt.Fprintln(cli.Out, made.Token)
+		return nil
+	}
+	addr, err := ownJoinAddress(ctx, cli)
+	if err != nil {
+		addr = "HOST:PORT" // the token exists, and cannot be shown again
+	}
+	expires := "does not expire"
+	if !made.Expires.IsZero() {
+		expires = "expires at " + made.Expires.Format(time.RFC3339)
+	}
+	fmt.Fprintf(cli.Out, "To add a %s to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", req.Role, made.Token, addr)
+	fmt.Fprintf(cli.Out, "The token %s, and cannot be shown again. Its ID is %s.\n", expires, made.ID)
+	return nil
+}
+
+// ownJoinAddress returns where nodes join by the manager that the client talks to.
+func ownJoinAddress(ctx context.Context, cli *command.CLI) (string, error) {
+	id, err := cli.NodeID(ctx, "self")
+	if err != nil {
+		return "", err
+	}
+	node, _, err := cli.Client.NodeInspectWithRaw(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	if node.ManagerStatus == nil {
+		return "", fmt.Errorf("node %s is not a manager", id)
+	}
+	return node.ManagerStatus.Addr, nil
+}
+
+func tokensOf(ctx context.Context, cli *command.CLI, role string) (all []api.JoinToken, err error) {
+	err = cli.Ask(ctx, http.MethodGet, joinTokensPath, nil, &all)
+	return slices.DeleteFunc(all, func(t api.JoinToken) bool { return string(t.Role) != role }), err
+}
+
+// validTokens returns the IDs of a role's additional tokens that have not expired.
+func validTokens(ctx context.Context, cli *command.CLI, role string) (ids []string) {
+	all, _ := tokensOf(ctx, cli, role) // a leader of an earlier release has none
+	for _, t := range all {
+		if !t.Expired(time.Now()) {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids
+}
+
+func listTokens(ctx context.Context, cli *command.CLI, in command.Input) error {
+	all, err := tokensOf(ctx, cli, in.Args[0])
+	if err != nil {
+		return err
+	}
+	t := format.Table{
+		Headers: map[string]string{"ID": "ID", "Role": "ROLE", "CreatedAt": "CREATED", "Expires": "EXPIRES", "Labels": "LABELS"},
+		Default: "{{.ID}}\t{{.CreatedAt}}\t{{.Expires}}\t{{.Labels}}",
+	}
+	for _, token := range all {
+		expires := token.Expires.Format(time.RFC3339)
+		switch {
+		case token.Expires.IsZero():
+			expires = "never"
+		case token.Expired(time.Now()):
+			expires = "expired"
+		}
+		t.Rows = append(t.Rows, format.Row{
+			"ID": token.ID, "Role": string(token.Role), "CreatedAt": format.Ago(token.CreatedAt), "Expires": expires, "Labels": format.Labels(token.Labels),
+		})
+	}
+	return t.Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+}
+
+func revokeTokens(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return cli.Each(in.List("revoke"), func(id string) error {
+		if id == "" || strings.HasPrefix(id, "SWMTKN-") { // a secret must not get into a path, which logs have
+			return fmt.Errorf(`--revoke takes the ID of a token: see "shoal swarm join-token %s --list"`, in.Args[0])
+		}
+		return cli.Ask(ctx, http.MethodDelete, joinTokensPath+"/"+url.PathEscape(id), nil, nil)
+	})
+}
