@@ -144,6 +144,9 @@ func (f Family) loopback() netip.Prefix {
 	return netip.PrefixFrom(netip.IPv6Loopback(), 128)
 }
 
+// DestWithin matches packets to a range.
+func DestWithin(p netip.Prefix) []expr.Any { return within(FamilyOf(p.Addr()).Dest(Reg0), p) }
+
 // SourceLoopback matches packets from 127.0.0.0/8 or ::1, sent by processes of the host.
 func (f Family) SourceLoopback() []expr.Any { return within(f.Source(Reg0), f.loopback()) }
 

@@ -64,6 +64,12 @@ func NotToLoopback() []expr.Any {
 	return ifname(expr.MetaKeyOIFNAME, expr.CmpOpNeq, IfaceKey("lo"))
 }
 
+// NotFromOwn matches packets that came in by none of shoal's interfaces, nor from this host itself.
+func NotFromOwn() []expr.Any {
+	return Join(ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, IfaceKey(Underlay)), ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, IfaceKey("lo")),
+		tunnel(expr.MetaKeyIIFNAME, expr.CmpOpNeq), iface(expr.MetaKeyIIFNAME, expr.CmpOpNeq))
+}
+
 func tunnel(key expr.MetaKey, op expr.CmpOp) []expr.Any { return ifname(key, op, Tunnel) }
 
 func iface(key expr.MetaKey, op expr.CmpOp) []expr.Any { return ifname(key, op, IfacePrefix) }

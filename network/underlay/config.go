@@ -9,16 +9,16 @@ package underlay
 import (
 	"net/netip"
 
-	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+	"shoal/network/underlay/paths"
 )
 
-// MTU is that of the device: what a path of 1500 bytes leaves after IPv6, UDP, a relay's header and
-// WireGuard. It is the same on all nodes, whatever their links take.
-const MTU = 1500 - 40 - 8 - 8 - 32
+// MTU is that of the device: what the largest packet leaves after a relay's header and WireGuard's. It is
+// the same on all nodes, whatever their links take.
+const MTU = paths.MaxPacket - paths.RelayHeader - 32
 
 // Config is the desired state of the device.
 type Config struct {
-	Private wgtypes.Key
+	Private paths.Key
 	Addr    netip.Prefix // this node's address, with the length of the pool
 	Port    uint16       // UDP
 	// Metered keeps a path to one relay instead of all.
@@ -27,12 +27,4 @@ type Config struct {
 }
 
 // Peer is another node.
-type Peer struct {
-	Addr netip.Addr
-	// Keys are its public keys, the one that it is known to use first. It may use any of them.
-	Keys []wgtypes.Key
-	// Endpoints are where its UDP port may be. Further ones are learned from the node itself.
-	Endpoints []netip.AddrPort
-	// Relay keeps a path to it open at all times, so that others can reach this node through it.
-	Relay bool
-}
+type Peer = paths.Peer

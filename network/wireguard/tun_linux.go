@@ -43,6 +43,19 @@ type tunDevice struct {
 	pieces  []unix.Iovec
 }
 
+// OpenTun creates a tun device that stays when this process ends, or takes over such a device. Its addresses and
+// routes stay, too, and so do the connections that use them.
+func OpenTun(name string, mtu int) (tun.Device, error) {
+	dev, err := createTun(name, mtu, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := dev.(*tunDevice).control(func(fd int) error { return unix.IoctlSetInt(fd, unix.TUNSETPERSIST, 1) }); err != nil {
+		return nil, errors.Join(fmt.Errorf("make %s persistent: %w", name, err), dev.Close())
+	}
+	return dev, nil
+}
+
 // createTun creates a device, without offloads if the kernel lacks them.
 func createTun(name string, mtu, offloads int) (tun.Device, error) {
 	fd, err := unix.Open(tunPath, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)

@@ -1,0 +1,121 @@
+package underlay
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"golang.zx2c4.com/wireguard/conn"
+
+	"shoal/internal/notify"
+	"shoal/network/underlay/paths"
+)
+
+// bind is what wireguard-go takes for its socket. To it, each peer is always at its address inside; the table
+// of paths knows where that is.
+type bind struct {
+	conn.Bind // the UDP socket
+	table     *paths.Table
+	pool      atomic.Pointer[netip.Prefix]
+	streamed  chan streamedPacket
+	closed    atomic.Pointer[chan struct{}] // nil unless it is open
+}
+
+// socket implements paths.Network.
+type socket struct {
+	udp  conn.Bind
+	wake notify.Chan
+}
+
+func newBind(wake notify.Chan) *bind {
+	udp := conn.NewStdNetBind()
+	b := &bind{Bind: udp, table: paths.New(socket{udp, wake}), streamed: make(chan streamedPacket, streamQueue)}
+	b.pool.Store(&netip.Prefix{})
+	return b
+}
+
+func (s socket) Wake() { s.wake.Notify() }
+
+func (socket) Endpoint(a netip.AddrPort) paths.Endpoint { return &conn.StdNetEndpoint{AddrPort: a} }
+
+func (s socket) Send(packets [][]byte, to paths.Endpoint) error {
+	if stream, ok := to.(*stream); ok {
+		stream.send(packets)
+		return nil
+	}
+	for batch := range slices.Chunk(packets, s.udp.BatchSize()) {
+		err := s.udp.Send(batch, to.(conn.Endpoint))
+		if errors.Is(err, unix.EMSGSIZE) || errors.Is(err, unix.EINVAL) { // segmentation offload says either
+			return paths.ErrTooLarge
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *bind) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
+	udp, port, err := b.Bind.Open(port)
+	if err != nil {
+		return nil, 0, err
+	}
+	closed := make(chan struct{})
+	b.closed.Store(&closed)
+	all := []conn.ReceiveFunc{b.receiveStreams(closed)}
+	for _, receive := range udp {
+		all = append(all, b.receiveUDP(receive))
+	}
+	return all, port, nil
+}
+
+func (b *bind) Close() error {
+	if closed := b.closed.Swap(nil); closed != nil {
+		close(*closed)
+	}
+	return b.Bind.Close()
+}
+
+func (b *bind) Send(packets [][]byte, to conn.Endpoint) error {
+	if peer := to.DstIP(); b.pool.Load().Contains(peer) {
+		b.table.Send(time.Now(), peer, packets)
+		return nil
+	}
+	return b.Bind.Send(packets, to) // under load, WireGuard answers a handshake with a cookie
+}
+
+func (b *bind) receiveUDP(receive conn.ReceiveFunc) conn.ReceiveFunc {
+	return func(buffers [][]byte, sizes []int, from []conn.Endpoint) (int, error) {
+		n, err := receive(buffers, sizes, from)
+		if err != nil {
+			return 0, err
+		}
+		pool := b.pool.Load()
+		for i := range n {
+			if sizes[i] > 0 && pool.Contains(from[i].DstIP()) { // it would pass for a stream's
+				sizes[i] = 0
+			}
+		}
+		b.table.Receive(time.Now(), buffers, sizes[:n], func(i int) paths.Endpoint { return from[i].(paths.Endpoint) })
+		return n, nil
+	}
+}
+
+func (b *bind) receiveStreams(closed <-chan struct{}) conn.ReceiveFunc {
+	return func(buffers [][]byte, sizes []int, from []conn.Endpoint) (n int, _ error) {
+		for ; n == 0 || n < len(buffers) && len(b.streamed) > 0; n++ {
+			select {
+			case p := <-b.streamed:
+				sizes[n], from[n] = copy(buffers[n], p.data), p.from
+			case <-closed:
+				return 0, net.ErrClosed
+			}
+		}
+		b.table.Receive(time.Now(), buffers, sizes[:n], func(i int) paths.Endpoint { return from[i].(*stream) })
+		return n, nil
+	}
+}

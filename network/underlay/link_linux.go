@@ -1,0 +1,100 @@
+package underlay
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+	"golang.zx2c4.com/wireguard/tun"
+
+	"shoal/network/netkit"
+)
+
+const tableName = "shoal_underlay"
+
+// ruleset drops what claims to be from a node and has not come through the device: the overlay's tunnel trusts
+// these addresses. The overlay checks the senders on its own interfaces.
+func ruleset(pool netip.Prefix) *netkit.Ruleset {
+	return &netkit.Ruleset{Table: tableName, Chains: []netkit.Chain{{
+		Name: "arrive", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPrerouting, Priority: *nftables.ChainPriorityRaw - 1,
+		Rules: []netkit.Rule{{
+			Why:   "nodes' addresses come through WireGuard alone",
+			Exprs: netkit.Join(netkit.SourceWithin(pool), netkit.NotFromOwn(), netkit.Drop()),
+		}},
+	}}}
+}
+
+// raise brings the interface up, with its one address.
+func raise(addr netip.Prefix) error {
+	link, err := netlink.LinkByName(netkit.Underlay)
+	if err != nil {
+		return err
+	}
+	have, err := netkit.Dump(func() ([]netlink.Addr, error) { return netlink.AddrList(link, netlink.FAMILY_V4) })
+	if err != nil {
+		return err
+	}
+	missing := true
+	for _, h := range have {
+		if h.IPNet.String() == addr.String() {
+			missing = false
+		} else if err := netlink.AddrDel(link, &h); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+			return err
+		}
+	}
+	if missing {
+		own := &net.IPNet{IP: addr.Addr().AsSlice(), Mask: net.CIDRMask(addr.Bits(), 32)}
+		if err := errors.Join(netkit.TuneIPv6(netkit.Underlay, false), netlink.AddrReplace(link, &netlink.Addr{IPNet: own})); err != nil {
+			return err
+		}
+	}
+	return netlink.LinkSetUp(link)
+}
+
+// localAddrs returns where other machines may reach a port of this one: IPv4 first, and nothing on the
+// interfaces of containers and tunnels.
+func localAddrs(port uint16) ([]netip.AddrPort, error) {
+	links, err := netkit.Dump(netlink.LinkList)
+	if err != nil {
+		return nil, fmt.Errorf("list interfaces: %w", err)
+	}
+	addrs, err := netkit.Dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+	outer := map[int]bool{}
+	for _, l := range links {
+		a := l.Attrs()
+		outer[a.Index] = a.Flags&net.FlagRunning != 0 && a.Flags&net.FlagLoopback == 0 &&
+			!slices.ContainsFunc([]string{"docker", "br-", "veth", "shoal", netkit.IfacePrefix}, func(p string) bool { return strings.HasPrefix(a.Name, p) })
+	}
+	var out []netip.AddrPort
+	for _, a := range addrs {
+		ip, _ := netip.AddrFromSlice(a.IP)
+		if outer[a.LinkIndex] && ip.IsGlobalUnicast() && a.Flags&(unix.IFA_F_DEPRECATED|unix.IFA_F_TENTATIVE) == 0 {
+			out = append(out, netip.AddrPortFrom(ip.Unmap(), port))
+		}
+	}
+	slices.SortFunc(out, netip.AddrPort.Compare)
+	return slices.Compact(out), nil
+}
+
+// quietTun hides that the interface goes up and down. WireGuard would open its socket with that, where nobody
+// learns of a failure.
+type quietTun struct{ tun.Device }
+
+func (q quietTun) Events() <-chan tun.Event {
+	none := make(chan tun.Event)
+	go func() {
+		defer close(none)
+		for range q.Device.Events() { // until the device is closed
+		}
+	}()
+	return none
+}

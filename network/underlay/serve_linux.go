@@ -1,0 +1,291 @@
+package underlay
+
+import (
+	"bufio"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+	"golang.zx2c4.com/wireguard/device"
+
+	"shoal/internal/notify"
+	"shoal/network/netkit"
+	"shoal/network/underlay/paths"
+	"shoal/network/wireguard"
+)
+
+// server is the process that serves the device.
+type server struct {
+	wg      *device.Device
+	bind    *bind
+	wake    notify.Chan
+	logf    func(format string, args ...any)
+	streams atomic.Uint32 // counts them
+
+	mu        sync.Mutex // orders the changes of wg
+	config    Config
+	firewall  *netkit.Table
+	unreached []netip.Addr
+	changed   chan struct{} // closed and replaced when unreached changes
+}
+
+// Serve runs the device in this process, until the device is removed or ctx ends.
+func Serve(ctx context.Context, logf func(format string, args ...any)) error {
+	signal.Ignore(unix.SIGPIPE) // this process outlives its parent, and the reader of its log
+	return serve(ctx, controlSocket, logf)
+}
+
+func serve(ctx context.Context, socket string, logf func(format string, args ...any)) error {
+	// First: only one process can have the device, so the socket is nobody else's.
+	tun, err := wireguard.OpenTun(netkit.Underlay, MTU)
+	if err != nil {
+		return fmt.Errorf("make %s: %w", netkit.Underlay, err)
+	}
+	s := &server{wake: notify.NewChan(), logf: logf, changed: make(chan struct{}), firewall: netkit.NewTable(netkit.IPv4, tableName, zap.NewNop())}
+	s.bind = newBind(s.wake)
+	// What it logs as errors are lost packets, and the removal of the device.
+	s.wg = device.NewDevice(quietTun{tun}, s.bind, device.NewLogger(device.LogLevelSilent, ""))
+	s.wg.DisableSomeRoamingForBrokenMobileSemantics() // peers stay at their addresses inside
+	defer s.wg.Close()
+	listener, err := listen(socket)
+	if err != nil {
+		return err
+	}
+	var work sync.WaitGroup
+	defer work.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	defer listener.Close()
+	work.Go(func() { s.tick(ctx) })
+	work.Go(func() { s.followAddresses(ctx) })
+	work.Go(func() { _ = netkit.OnFirewallChange(ctx, zap.NewNop(), time.Minute, s.repair) })
+	work.Go(func() {
+		for {
+			if c, err := listener.Accept(); err == nil {
+				work.Go(func() { s.answer(ctx, c) })
+			} else if errors.Is(err, net.ErrClosed) || !notify.Sleep(ctx, 100*time.Millisecond) {
+				return
+			}
+		}
+	})
+	select {
+	case <-ctx.Done():
+	case <-s.wg.Wait():
+	}
+	s.wg.Close() // the port is free before the daemon learns of the end
+	return nil
+}
+
+func listen(socket string) (*net.UnixListener, error) {
+	if err := os.MkdirAll(filepath.Dir(socket), 0o700); err != nil {
+		return nil, err
+	}
+	_ = os.Remove(socket) // or else listening fails
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
+	if err != nil {
+		return nil, err
+	}
+	l.SetUnlinkOnClose(false) // by then it may be the next process's
+	return l, nil
+}
+
+// answer serves one request of the daemon.
+func (s *server) answer(ctx context.Context, c net.Conn) {
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	in := bufio.NewReader(c)
+	var (
+		r   request
+		out answer
+	)
+	switch err := readLine(in, &r); {
+	case err != nil:
+		return
+	case r.Set != nil:
+		if err := s.set(*r.Set); err != nil {
+			out.Error = err.Error()
+		}
+	case r.Status:
+		if r.Measure {
+			s.measure(ctx)
+		}
+		out.Status = new(s.bind.table.Status(time.Now()))
+	case r.Watch:
+		s.watch(c, in)
+		return
+	case r.Carry.IsValid():
+		s.bind.carry(netip.AddrPortFrom(r.Carry, uint16(s.streams.Add(1))), c, in)
+		return
+	default:
+		out.Error = "the process that serves " + netkit.Underlay + " is older than the daemon, and does not know this request"
+	}
+	_ = writeLine(c, out) // the daemon notices
+}
+
+// measure checks all paths twenty times within a second.
+func (s *server) measure(ctx context.Context) {
+	for range 20 {
+		s.bind.table.Measure(time.Now())
+		notify.Sleep(ctx, 50*time.Millisecond)
+	}
+}
+
+// watch sends the unreached relays until the connection ends.
+func (s *server) watch(c net.Conn, in *bufio.Reader) {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_, _ = in.ReadByte() // nothing comes
+	}()
+	for {
+		s.mu.Lock()
+		unreached, changed := s.unreached, s.changed
+		s.mu.Unlock()
+		_ = writeLine(c, answer{Unreached: unreached}) // if it fails, so does reading
+		select {
+		case <-changed:
+		case <-ended:
+			return
+		}
+	}
+}
+
+func (s *server) set(c Config) error {
+	if !c.Addr.Addr().Is4() || c.Port == 0 || c.Private == (paths.Key{}) {
+		return fmt.Errorf("incomplete configuration: address %s, port %d", c.Addr, c.Port)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.Addr != s.config.Addr {
+		if err := s.firewall.Set(ruleset(c.Addr.Masked())); err != nil {
+			return fmt.Errorf("set the firewall rules of %s: %w", netkit.Underlay, err)
+		}
+		s.bind.pool.Store(new(c.Addr.Masked()))
+	}
+	if err := s.wg.IpcSet("private_key=" + hex.EncodeToString(c.Private[:]) + "\n"); err != nil {
+		return fmt.Errorf("set the key of %s: %w", netkit.Underlay, err)
+	}
+	if c.Port != s.config.Port {
+		if err := errors.Join(s.wg.IpcSet(fmt.Sprintf("listen_port=%d\n", c.Port)), s.wg.Up()); err != nil {
+			return fmt.Errorf("UDP port %d, which WireGuard needs between nodes: %w", c.Port, err)
+		}
+	}
+	s.config = c
+	s.setLocal()
+	s.bind.table.Set(time.Now(), paths.Config{Private: c.Private, Addr: c.Addr, Metered: c.Metered, Peers: c.Peers})
+	s.step()
+	if err := raise(c.Addr); err != nil {
+		return fmt.Errorf("give %s the address %s: %w", netkit.Underlay, c.Addr, err)
+	}
+	return nil
+}
+
+// tick keeps the table going until ctx ends.
+func (s *server) tick(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		case <-s.wake:
+		}
+		s.mu.Lock()
+		timer.Reset(s.step())
+		s.mu.Unlock()
+	}
+}
+
+// step does what the table wants now, and returns when it wants more.
+func (s *server) step() time.Duration {
+	now := time.Now()
+	actions, pause := s.bind.table.Tick(now)
+	for _, a := range actions {
+		if err := apply(s.wg, a); err != nil {
+			s.logf("cannot configure peer %s: %v", a.Peer, err)
+		}
+	}
+	if unreached := s.bind.table.Unreached(now); !slices.Equal(unreached, s.unreached) {
+		close(s.changed)
+		s.unreached, s.changed = unreached, make(chan struct{})
+	}
+	return pause
+}
+
+func apply(wg *device.Device, a paths.Action) error {
+	switch none := (paths.Key{}); {
+	case a.Remove != none:
+		wg.RemovePeer(device.NoisePublicKey(a.Remove))
+	case a.Add != none:
+		return wg.IpcSet(fmt.Sprintf("public_key=%x\nendpoint=%s:1\nallowed_ip=%[2]s/32\n", a.Add[:], a.Peer))
+	default:
+		if p := wg.LookupPeer(device.NoisePublicKey(a.Handshake)); p != nil {
+			p.ExpireCurrentKeypairs() // or it would wait for its own timer
+			return p.SendHandshakeInitiation(true)
+		}
+	}
+	return nil
+}
+
+// followAddresses tells the table when this host's addresses change. It also looks by itself, as the kernel
+// drops news that is not read in time, and a cable that comes back changes no address.
+func (s *server) followAddresses(ctx context.Context) {
+	news := make(chan netlink.AddrUpdate, 16)
+	if err := netlink.AddrSubscribe(news, ctx.Done()); err != nil {
+		s.logf("cannot watch this host's addresses; changes are noticed late: %v", err)
+	}
+	tick := time.NewTicker(5 * time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case _, ok := <-news:
+			if !ok {
+				news = nil
+			}
+			if len(news) > 0 {
+				continue
+			}
+		case <-tick.C:
+		}
+		s.mu.Lock()
+		s.setLocal()
+		s.mu.Unlock()
+	}
+}
+
+func (s *server) setLocal() {
+	local, err := localAddrs(s.config.Port)
+	if err != nil {
+		s.logf("%v", err)
+		return
+	}
+	s.bind.table.SetLocal(time.Now(), local)
+}
+
+// repair restores the firewall rules, which a reload of the host's own may remove.
+func (s *server) repair() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, err := netlink.LinkByName(netkit.Underlay); err != nil || !s.config.Addr.IsValid() {
+		return // the device is being removed, and then its rules
+	}
+	if _, err := s.firewall.Verify(); err != nil {
+		s.logf("cannot restore the firewall rules: %v", err)
+	}
+}
