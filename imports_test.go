@@ -23,6 +23,7 @@ var parts = []struct {
 	{"internal/atomicfile", nil, "a leaf: it only writes files"},
 	{"internal/backup", nil, "a leaf: it only has the format of backups"},
 	{"internal/build", nil, "a leaf: it only has the program's version"},
+	{"internal/link", nil, "a leaf: it only calculates timeouts"},
 	{"internal/notify", nil, "a leaf: wake-ups and sets that coalesce"},
 	{"internal/connlimit", nil, "a leaf: it only counts connections"},
 	{"internal/routes", nil, "a leaf: it only matches paths"},
@@ -79,7 +80,7 @@ var parts = []struct {
 	{"cli", []string{"internal/access", "cli/compose", "internal/doctor", "internal/policy/report", "internal/nearest", "internal/build", "service/autoscale", "service/quota", engine}, "the command line is an ordinary API client"},
 }
 
-var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/connlimit", "internal/notify", "internal/routes", "internal/visible"}
+var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/connlimit", "internal/link", "internal/notify", "internal/routes", "internal/visible"}
 
 const (
 	module = "shoal/"

@@ -41,8 +41,8 @@ func (g *Gossip) Lost(nodeID string) (since time.Time, sure bool) {
 }
 
 // pingMissed starts a probe if a message of memberlist says that a ping got no answer.
-// memberlist's own suspicion comes later. Nodes that are far away never answer its pings
-// in time.
+// memberlist's own suspicion comes later. Nodes that are far away never answer the pings
+// of earlier releases in time.
 func (g *Gossip) pingMissed(msg []byte) {
 	id := missedPing(msg)
 	if id == "" {
@@ -50,7 +50,7 @@ func (g *Gossip) pingMissed(msg []byte) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p, ok := g.peers[id]; ok && p.rtt <= probeTimeout {
+	if p, ok := g.peers[id]; ok && p.trips.shortest() <= probeTimeout && !g.spared(p) {
 		p.pinged = true
 		g.suspect(p)
 	}
@@ -119,14 +119,14 @@ func (g *Gossip) agreed(sender, id string) {
 	}
 }
 
-// some returns the addresses of some nodes that are alive, in random order. The caller
-// holds g.mu.
+// some returns the addresses of some nodes that are alive and not metered, in random order. The
+// caller holds g.mu.
 func (g *Gossip) some(most int, which func(*peer) bool) (to []netip.AddrPort) {
 	for _, p := range g.peers {
 		if len(to) == most {
 			break
 		}
-		if p.Reachability == Alive && which(p) {
+		if p.Reachability == Alive && !g.spared(p) && which(p) {
 			to = append(to, p.Addr)
 		}
 	}

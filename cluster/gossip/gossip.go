@@ -57,24 +57,32 @@ type Peer struct {
 	NodeID  string
 	Addr    netip.AddrPort // may be out of date
 	Manager bool
+
+	Underlay bool // it is reached through the WireGuard network between nodes
+	Metered  bool // its traffic costs money
+	Down     bool
 }
 
-// PeersOf returns the other nodes in the managers' last state, or, if there is none
-// yet, the managers of the last run.
+// PeersOf returns the nodes in the managers' last state, this one only if it is metered, or,
+// if there is no state yet, the managers of the last run.
 func PeersOf(s *api.NodeState, managers []swarm.Peer) (out []Peer) {
-	add := func(nodeID, at string, manager bool) {
+	add := func(p Peer, at string) {
 		if addr, err := netip.ParseAddrPort(at); err == nil {
-			out = append(out, Peer{NodeID: nodeID, Addr: addr, Manager: manager})
+			p.Addr = addr
+			out = append(out, p)
 		}
 	}
 	if s == nil {
 		for _, m := range managers {
-			add(m.NodeID, m.Addr, true)
+			add(Peer{NodeID: m.NodeID, Manager: true}, m.Addr)
 		}
 		return out
 	}
 	for id, p := range s.Peers {
-		add(id, p.Addr, p.Manager)
+		add(Peer{NodeID: id, Manager: p.Manager, Underlay: p.Underlay.Addr.IsValid(), Metered: p.Metered, Down: p.Down}, p.Addr)
+	}
+	if s.Node.Metered() {
+		out = append(out, Peer{NodeID: s.Node.ID, Metered: true})
 	}
 	return out
 }
@@ -131,12 +139,15 @@ type Gossip struct {
 	wake notify.Chan // wakes maintainPeers
 	wg   sync.WaitGroup
 
-	mu      sync.Mutex
-	over    bool                // no new goroutines may start
-	list    *memberlistInstance // the current memberlist
-	peers   map[string]*peer    // all except this node
-	pending map[uint64]chan<- pong
-	feeds   map[notify.Chan]struct{} // of the callers of Watch
+	mu    sync.Mutex
+	over  bool                     // no new goroutines may start
+	list  *memberlistInstance      // the current memberlist
+	peers map[string]*peer         // all except this node
+	feeds map[notify.Chan]struct{} // of the callers of Watch
+
+	listPings map[uint32]listPing // by their numbers
+	metered   bool                // this node's link
+	checked   time.Time           // when it last probed the managers for that reason
 
 	joining chan struct{} // joins in progress: a few are enough, because one node knows all others
 
@@ -155,16 +166,16 @@ func New(cfg Config) *Gossip {
 		cfg.Admit = func(string) bool { return true }
 	}
 	return &Gossip{
-		cfg:     cfg,
-		log:     cfg.Logger.Named("gossip"),
-		keys:    keyring{cluster: cfg.ClusterID},
-		open:    openPort,
-		keyed:   make(chan struct{}),
-		wake:    notify.NewChan(),
-		peers:   map[string]*peer{},
-		pending: map[uint64]chan<- pong{},
-		feeds:   map[notify.Chan]struct{}{},
-		joining: make(chan struct{}, 3),
+		cfg:       cfg,
+		log:       cfg.Logger.Named("gossip"),
+		keys:      keyring{cluster: cfg.ClusterID},
+		open:      openPort,
+		keyed:     make(chan struct{}),
+		wake:      notify.NewChan(),
+		peers:     map[string]*peer{},
+		listPings: map[uint32]listPing{},
+		feeds:     map[notify.Chan]struct{}{},
+		joining:   make(chan struct{}, 3),
 	}
 }
 
@@ -364,14 +375,14 @@ func (g *Gossip) packet(b []byte, from netip.AddrPort) {
 	switch k {
 	case kindMember:
 		first, ok := split(body)
-		if list := g.current(); list != nil && ok {
-			g.pingMissed(first)
+		if list := g.current(); list != nil && ok && g.incoming(first, sender) {
 			list.transport.packet(body, from)
 		}
 	case kindPing:
 		if c, ok := decodeCall(body); ok {
 			g.send(kindPong, call{c.nonce, g.advertised()}, from)
 			g.hint(sender, c.addr)
+			g.pingedBy(sender)
 		}
 	case kindPong:
 		if c, ok := decodeCall(body); ok {

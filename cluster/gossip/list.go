@@ -48,7 +48,7 @@ type memberlistInstance struct {
 
 // newMemberlistInstance starts a memberlist with the given address.
 func (g *Gossip) newMemberlistInstance(addr netip.AddrPort) (*memberlistInstance, error) {
-	t := newTransport(g.net, &g.keys, g.cfg.NodeID, addr, g.pingMissed)
+	t := newTransport(g.net, &g.keys, g.cfg.NodeID, addr, g)
 	events := &events{g: g, transport: t}
 	cfg := memberlist.DefaultLANConfig()
 	cfg.Name = g.cfg.NodeID
@@ -69,7 +69,7 @@ func (g *Gossip) newMemberlistInstance(addr netip.AddrPort) (*memberlistInstance
 	cfg.EnableCompression = false // see wellFormed
 	cfg.DeadNodeReclaimTime = 1   // a dead node may come back at another address
 	cfg.UDPBufferSize = maxPacket - sealedCost - maxSender
-	cfg.Events, cfg.Alive, cfg.Ping, cfg.Delegate = events, events, events, events
+	cfg.Events, cfg.Alive, cfg.Delegate = events, events, events
 	cfg.Logger = log.New(io.Discard, "", 0) // formats nothing
 	if g.log.Core().Enabled(zap.DebugLevel) {
 		cfg.Logger = log.New(memberlistLog{g.log.Named("memberlist")}, "", 0)
@@ -133,13 +133,6 @@ func (e *events) NotifyLeave(n *memberlist.Node) {
 		e.g.unlisted(n.Name)
 	}
 }
-
-// NotifyPingComplete is called when a direct probe was answered.
-func (e *events) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []byte) {
-	e.g.touched(n.Name, rtt)
-}
-
-func (e *events) AckPayload() []byte { return nil }
 
 func (e *events) NodeMeta(int) []byte                 { return []byte(e.g.cfg.Meta) }
 func (e *events) NotifyMsg([]byte)                    {}

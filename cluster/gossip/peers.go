@@ -2,8 +2,10 @@ package gossip
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -14,17 +16,22 @@ import (
 // peer is another node. Gossip.mu guards it.
 type peer struct {
 	Member
-	seed    netip.AddrPort // the address that the managers know
-	hint    netip.AddrPort // the last address that the node itself gave
-	manager bool
+	seed netip.AddrPort // the address that the managers know
+	hint netip.AddrPort // the last address that the node itself gave
 
-	listed   bool          // alive for memberlist
-	tried    bool          // listed, or joined by us, since the current memberlist started
-	missed   bool          // answered while it was not listed
-	direct   time.Time     // when its daemon last answered this node directly
-	rtt      time.Duration // of its last answer
-	examined bool          // a goroutine is probing it
+	manager, underlay, metered, down bool // as the managers say
+
+	listed   bool      // alive for memberlist
+	tried    bool      // listed, or joined by us, since the current memberlist started
+	missed   bool      // answered while it was not listed
+	direct   time.Time // when its daemon last answered this node directly
+	trips    roundTrips
+	stamps   stamps
+	pongs    chan pong // for the probe in progress
+	silent   bool      // it has not answered in the time that a node in a LAN needs
+	examined bool      // a goroutine is probing it
 	wake     notify.Chan
+	moved    notify.Chan // it may have another address
 
 	pinged bool            // memberlist's ping of it got no answer, here or elsewhere
 	since  time.Time       // when the probe began that found it unreachable
@@ -80,6 +87,7 @@ func (g *Gossip) restartMemberlist(addr netip.AddrPort) error {
 		g.log.Info("this node's address changed", zap.Stringer("from", old.transport.addr), zap.Stringer("to", addr))
 		old.stop()
 		g.mu.Lock()
+		clear(g.listPings) // the next memberlist uses the same numbers
 		for _, p := range g.peers {
 			p.listed, p.tried = false, false
 		}
@@ -99,12 +107,19 @@ func (g *Gossip) restartMemberlist(addr netip.AddrPort) error {
 func (g *Gossip) review(wanted []Peer, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.metered = slices.ContainsFunc(wanted, func(w Peer) bool { return w.NodeID == g.cfg.NodeID && w.Metered })
+	maps.DeleteFunc(g.listPings, func(_ uint32, p listPing) bool { return now.Sub(p.sent) > maxRoundTrip })
 	for _, w := range wanted {
 		if w.NodeID == g.cfg.NodeID || !g.cfg.Admit(w.NodeID) {
 			continue
 		}
 		p := g.peer(w.NodeID)
-		p.seed, p.manager = w.Addr, w.Manager
+		news := p.down != w.Down || p.seed != w.Addr
+		p.seed, p.manager, p.underlay, p.metered, p.down = w.Addr, w.Manager, w.Underlay, w.Metered, w.Down
+		if news && g.spared(p) {
+			g.suspect(p)
+			p.recheckNow()
+		}
 	}
 	quiet := quietBase + time.Duration(quietRounds*len(g.peers))*probeInterval
 	for id, p := range g.peers {
@@ -113,6 +128,7 @@ func (g *Gossip) review(wanted []Peer, now time.Time) {
 			delete(g.peers, id)
 			g.changed()
 			p.recheckNow()
+		case g.spared(p):
 		case !p.listed || now.Sub(p.direct) > quiet:
 			g.suspect(p)
 		}
@@ -123,7 +139,7 @@ func (g *Gossip) review(wanted []Peer, now time.Time) {
 func (g *Gossip) peer(id string) *peer {
 	p, ok := g.peers[id]
 	if !ok {
-		p = &peer{Member: Member{NodeID: id}, wake: notify.NewChan()}
+		p = &peer{Member: Member{NodeID: id}, wake: notify.NewChan(), moved: notify.NewChan(), stamps: newStamps(), pongs: make(chan pong, 1)}
 		g.peers[id] = p
 	}
 	return p
@@ -185,6 +201,7 @@ func (g *Gossip) joined(id string, addr netip.AddrPort, meta string) {
 		p.hint = addr
 		g.suspect(p)
 	}
+	p.moved.Notify()
 	p.recheckNow()
 }
 
@@ -194,16 +211,9 @@ func (g *Gossip) unlisted(id string) {
 	defer g.mu.Unlock()
 	if p, ok := g.peers[id]; ok {
 		p.listed = false
-		g.suspect(p)
-	}
-}
-
-// touched records a direct answer to one of memberlist's probes.
-func (g *Gossip) touched(id string, rtt time.Duration) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if p, ok := g.peers[id]; ok {
-		p.direct, p.rtt = time.Now(), rtt
+		if !g.spared(p) {
+			g.suspect(p)
+		}
 	}
 }
 
@@ -217,6 +227,7 @@ func (g *Gossip) hint(id string, addr netip.AddrPort) {
 		return
 	}
 	p.hint = addr
+	p.moved.Notify()
 	g.suspect(p)
 	p.recheckNow()
 }
@@ -228,13 +239,13 @@ func (g *Gossip) broadcastPing(now time.Time) {
 	g.mu.Lock()
 	list, missing := g.list, false
 	for _, p := range g.peers {
-		missing = missing || p.Reachability == Unreachable
+		missing = missing || p.Reachability == Unreachable || p.Reachability == Unknown && p.silent
 	}
 	since := now.Sub(g.lost)
 	if d := now.Sub(g.moved); d < since {
 		since = d
 	}
-	due := missing && list != nil && now.Sub(g.called) >= broadcastInterval(since)
+	due := missing && !g.metered && list != nil && now.Sub(g.called) >= broadcastInterval(since)
 	if due {
 		g.called = now
 	}

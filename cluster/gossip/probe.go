@@ -2,7 +2,6 @@ package gossip
 
 import (
 	"context"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -32,8 +31,8 @@ const (
 
 // pong is an answer to one of our pings.
 type pong struct {
-	nodeID string
-	addr   netip.AddrPort
+	addr netip.AddrPort
+	sent time.Time // of the ping
 }
 
 // probeResult is the result of a probe.
@@ -42,7 +41,6 @@ type probeResult struct {
 	host   bool // the kernel answered
 	addr   netip.AddrPort
 	began  time.Time
-	rtt    time.Duration // until the daemon answered, as far as it is known
 }
 
 func (f probeResult) verdict() Reachability {
@@ -56,15 +54,9 @@ func (f probeResult) verdict() Reachability {
 	}
 }
 
-// probe probes a node at every address that it may have, for n rounds of the given
-// length. It ends early only if the daemon answers.
-func (g *Gossip) probe(ctx context.Context, p *peer, n int, length time.Duration) probeResult {
+// probe probes a node at every address that it may have. It ends early only if the daemon answers.
+func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 	f := probeResult{began: time.Now()}
-	addrs, first := g.addresses(p), g.firstRound(p, length)
-	nonce := rand.Uint64()
-	answers := make(chan pong, 1)
-	g.listen(nonce, answers)
-	defer g.listen(nonce, nil)
 
 	var knocks sync.WaitGroup
 	defer knocks.Wait()
@@ -80,7 +72,7 @@ func (g *Gossip) probe(ctx context.Context, p *peer, n int, length time.Duration
 		}
 		knocks.Go(func() {
 			defer func() { <-standing }()
-			ctx, cancel := context.WithTimeout(ctx, rounds*round)
+			ctx, cancel := context.WithTimeout(ctx, pace.knock)
 			defer cancel()
 			if g.net.ProbeTCP(ctx, addr) {
 				select {
@@ -91,31 +83,38 @@ func (g *Gossip) probe(ctx context.Context, p *peer, n int, length time.Duration
 		})
 	}
 
-	timer := time.NewTimer(length)
+	timer := time.NewTimer(pace.first)
 	defer timer.Stop()
-	for silent := 0; silent < n; {
-		if n == rounds && silent == askAfter && !f.host {
-			g.askEarly(p)
-		}
+	var addrs []netip.AddrPort
+	ask := func(knocking bool) {
+		addrs = g.addresses(p)
 		for _, addr := range addrs {
-			g.send(kindPing, call{nonce, g.advertised()}, addr)
-			if !f.host && (n == 1 || silent >= knockFrom && silent%knockEvery == knockFrom%knockEvery) {
+			g.ping(p, addr)
+			if knocking && !f.host {
 				knock(addr)
 			}
 		}
-		wait := length
-		if silent == 0 {
-			wait = first
+	}
+	for silent := 0; silent < pace.rounds; {
+		if silent == askAfter && !f.host {
+			g.askEarly(p)
 		}
-		began := time.Now()
+		if silent == rounds-1 {
+			g.noteSilence(p)
+		}
+		ask(pace.rounds == 1 || silent >= knockFrom && silent%knockEvery == knockFrom%knockEvery)
+		wait, began := pace.wait(silent), time.Now()
 		timer.Reset(wait)
 		for waiting := true; waiting; {
 			select {
-			case a := <-answers:
-				if a.nodeID == p.NodeID {
+			case a := <-p.pongs:
+				if !a.sent.Before(f.began) {
 					f.daemon, f.addr = true, a.addr
-					f.rtt = min(time.Since(f.began), 2*first) // after the first round, any ping may have been lost
 					return f
+				}
+			case <-p.moved:
+				if !slices.Equal(addrs, g.addresses(p)) { // it has moved, and this round may be long
+					ask(false)
 				}
 			case <-doors:
 				f.host = true
@@ -132,51 +131,50 @@ func (g *Gossip) probe(ctx context.Context, p *peer, n int, length time.Duration
 	return f
 }
 
-// maxFirstRound bounds the first round: an answer may also have been late because a daemon
-// got no CPU.
-const maxFirstRound = 400 * time.Millisecond
-
-// firstRound returns how long the first round of a probe takes. A node that is far away
-// gets the time to answer its ping.
-func (g *Gossip) firstRound(p *peer, length time.Duration) time.Duration {
+// pace returns the timing of a full probe of a node, or of a recheck.
+func (g *Gossip) pace(p *peer, thorough bool) pace {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return max(length, min(p.rtt*5/4, maxFirstRound))
-}
-
-// listen registers a channel for the answers to a nonce; nil removes it.
-func (g *Gossip) listen(nonce uint64, answers chan<- pong) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if answers == nil {
-		delete(g.pending, nonce)
-	} else {
-		g.pending[nonce] = answers
+	full := paceOf(p.link(), p.trips.n == 0 && p.Reachability != DaemonDown || g.spared(p))
+	if thorough {
+		return full
 	}
+	return full.recheck(p.link())
 }
 
-// answered passes a pong to the probe that waits for it. There is none for a
-// replayed pong.
+// noteSilence has this node look for nodes that moved, while it still waits for one that may
+// only be far away.
+func (g *Gossip) noteSilence(p *peer) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p.silent = true
+}
+
+// answered passes a pong to the node's probe. A replayed pong is dropped.
 func (g *Gossip) answered(sender string, c call) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if ch, ok := g.pending[c.nonce]; ok {
-		select {
-		case ch <- pong{sender, c.addr}:
-		default:
-		}
+	p, ok := g.peers[sender]
+	if !ok {
+		return
 	}
+	sent, ok := p.stamps.accept(c.nonce)
+	if !ok {
+		return
+	}
+	g.measured(p, sent)
+	select {
+	case <-p.pongs: // the newest counts
+	default:
+	}
+	p.pongs <- pong{c.addr, sent}
 }
 
 // probeUntilAlive probes one node from the first suspicion until the node is alive.
 func (g *Gossip) probeUntilAlive(p *peer) {
 	thorough := true
 	for {
-		n, length := rounds, round
-		if !thorough {
-			n, length = 1, recheckTimeout
-		}
-		f := g.probe(g.ctx, p, n, length)
+		f := g.probe(g.ctx, p, g.pace(p, thorough))
 		if g.ctx.Err() != nil {
 			return
 		}
@@ -218,11 +216,17 @@ func (g *Gossip) judge(p *peer, v Reachability, f probeResult) (pause time.Durat
 		p.pinged, p.agree = false, nil
 	}
 	g.setReachability(p, v, f.addr)
+	if g.spared(p) {
+		if v == Alive {
+			p.hint = netip.AddrPort{}
+		}
+		return g.sparedPause(p)
+	}
 	if v != Alive {
 		p.missed = false
 		return pauseAfter(time.Since(p.Since)), false
 	}
-	p.direct, p.rtt, p.hint = time.Now(), f.rtt, netip.AddrPort{}
+	p.hint = netip.AddrPort{}
 	if p.listed {
 		p.missed, p.examined = false, false
 		return 0, true
@@ -234,7 +238,7 @@ func (g *Gossip) judge(p *peer, v Reachability, f probeResult) (pause time.Durat
 		g.join(p)
 	}
 	p.missed = true
-	return refuteTime, false
+	return refuteTime + p.link().Trips(2), false
 }
 
 // refuteTime is how long a suspicion may take to reach the node, and its refutation

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -29,6 +30,9 @@ type world struct {
 	mu    sync.Mutex
 	loss  float64
 	delay time.Duration
+	far   func(from, to int) time.Duration       // added to the delay; nil: nothing
+	known func(p *Peer, n int)                   // completes what the managers say of a node; may be nil
+	link  map[int]int                            // bytes that each host has sent and received
 	cut   func(from, to int) bool                // nil: nothing is cut off
 	drop  func(from, to int, packet []byte) bool // nil: nothing is dropped
 	hosts []*simHost
@@ -42,12 +46,14 @@ type world struct {
 
 // simHost is one host with its daemon.
 type simHost struct {
-	w     *world
-	n     int
-	id    string
-	addr  netip.AddrPort
-	power bool       // the kernel answers
-	sock  *simSocket // of the running daemon
+	w         *world
+	n         int
+	id        string
+	addr      netip.AddrPort
+	elsewhere bool       // no broadcast reaches it
+	earlier   bool       // its release knows no metered nodes
+	power     bool       // the kernel answers
+	sock      *simSocket // of the running daemon
 
 	g      *Gossip
 	cancel context.CancelFunc
@@ -76,7 +82,7 @@ func simAddr(n int) netip.AddrPort {
 }
 
 func newWorld(t *testing.T, n int) *world {
-	w := &world{t: t, delay: 200 * time.Microsecond, at: map[netip.AddrPort]*simHost{}, keys: []Key{testKey(1)}}
+	w := &world{t: t, delay: 200 * time.Microsecond, link: map[int]int{}, at: map[netip.AddrPort]*simHost{}, keys: []Key{testKey(1)}}
 	for i := range n {
 		h := &simHost{w: w, n: i, id: fmt.Sprintf("node%03d", i), addr: simAddr(i + 1), power: true}
 		w.hosts = append(w.hosts, h)
@@ -104,7 +110,20 @@ func (h *simHost) start() {
 			defer h.w.mu.Unlock()
 			return h.addr
 		},
-		Peers:  func() []Peer { return peers },
+		Peers: func() []Peer {
+			h.w.mu.Lock()
+			defer h.w.mu.Unlock()
+			if h.w.known == nil {
+				return peers
+			}
+			all := slices.Clone(peers)
+			for i := range all {
+				if !h.earlier {
+					h.w.known(&all[i], i)
+				}
+			}
+			return all
+		},
 		Admit:  h.w.admit,
 		Meta:   "v1",
 		Logger: zap.NewNop(),
@@ -208,7 +227,7 @@ func (w *world) stopAll() {
 			h.stop()
 		}
 	}
-	time.Sleep(5 * time.Second) // memberlist does not wait for a probe in flight
+	time.Sleep(10 * time.Second) // memberlist does not wait for a probe in flight
 }
 
 // count returns how often a running node has this result for another.
@@ -276,6 +295,10 @@ func (w *world) trip(from *simHost, addr netip.AddrPort, packets int) (*simHost,
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	to, ok := w.at[addr]
+	if ok {
+		w.link[from.n] += 2 * 60 * packets
+		w.link[to.n] += 2 * 60 * packets
+	}
 	for i := 0; ok && i < packets; i++ {
 		ok = w.passes(from, to) && w.passes(to, from)
 	}
@@ -291,14 +314,26 @@ func (s *simSocket) Write(b []byte, to netip.AddrPort) error {
 	if w.tap != nil {
 		w.tap(b)
 	}
+	w.link[s.h.n] += len(b) + 28
+	if dest, ok := w.at[to]; ok {
+		w.link[dest.n] += len(b) + 28
+	}
 	if dest, ok := w.at[to]; ok && w.passes(s.h, dest) && (w.drop == nil || !w.drop(s.h.n, dest.n, b)) {
-		w.deliver(dest, simPacket{append([]byte(nil), b...), s.addr})
+		w.deliver(s.h, dest, simPacket{append([]byte(nil), b...), s.addr})
 	}
 	return nil
 }
 
-func (w *world) deliver(dest *simHost, p simPacket) {
-	delay := w.delay + time.Duration(rand.Int64N(int64(w.delay)+1))
+// oneWay returns the least delay between two hosts. The caller holds w.mu.
+func (w *world) oneWay(from, to *simHost) time.Duration {
+	if w.far == nil {
+		return w.delay
+	}
+	return w.delay + w.far(from.n, to.n)
+}
+
+func (w *world) deliver(from, dest *simHost, p simPacket) {
+	delay := w.oneWay(from, dest) + time.Duration(rand.Int64N(int64(w.delay)+1))
 	time.AfterFunc(delay, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -317,8 +352,8 @@ func (s *simSocket) Broadcast(b []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, dest := range w.hosts {
-		if dest != s.h && w.passes(s.h, dest) {
-			w.deliver(dest, simPacket{append([]byte(nil), b...), s.addr})
+		if dest != s.h && !dest.elsewhere && w.passes(s.h, dest) {
+			w.deliver(s.h, dest, simPacket{append([]byte(nil), b...), s.addr})
 		}
 	}
 }
@@ -368,12 +403,17 @@ func (s *simSocket) Dial(ctx context.Context, addr netip.AddrPort, nodeID string
 }
 
 func (s *simSocket) ProbeTCP(ctx context.Context, addr netip.AddrPort) bool {
-	if _, ok := s.h.w.trip(s.h, addr, 1); !ok {
+	w := s.h.w
+	to, ok := w.trip(s.h, addr, 1)
+	if !ok {
 		<-ctx.Done()
 		return false
 	}
+	w.mu.Lock()
+	delay := w.oneWay(s.h, to)
+	w.mu.Unlock()
 	select {
-	case <-time.After(2 * s.h.w.delay):
+	case <-time.After(2 * delay):
 		return true
 	case <-ctx.Done():
 		return false

@@ -20,7 +20,7 @@ type transport struct {
 	keys  *keyring
 	self  string
 	addr  netip.AddrPort
-	sent  func(msg []byte) // gets the first message of each packet
+	gate  gate
 	ctx   context.Context
 	close context.CancelFunc
 
@@ -31,15 +31,21 @@ type transport struct {
 	open map[*stream]struct{} // nil once shut down
 }
 
+// gate decides what memberlist may send.
+type gate interface {
+	outgoing(first []byte, nodeID string) (send bool, answer []byte)
+	spares(nodeID string) bool
+}
+
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
 // backlog is how many packets may wait for memberlist. It reads them at once; any
 // more are lost, as with UDP.
 const backlog = 256
 
-func newTransport(n network, keys *keyring, self string, addr netip.AddrPort, sent func(msg []byte)) *transport {
+func newTransport(n network, keys *keyring, self string, addr netip.AddrPort, gate gate) *transport {
 	t := &transport{
-		net: n, keys: keys, self: self, addr: addr, sent: sent,
+		net: n, keys: keys, self: self, addr: addr, gate: gate,
 		packets: make(chan *memberlist.Packet, backlog),
 		streams: make(chan net.Conn),
 		open:    map[*stream]struct{}{},
@@ -62,7 +68,13 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 		return time.Time{}, err
 	}
 	if first, ok := split(b); ok {
-		t.sent(first)
+		send, answer := t.gate.outgoing(first, to.Name)
+		if answer != nil {
+			t.packet(answer, addr)
+		}
+		if !send {
+			return time.Now(), nil
+		}
 	}
 	// Return an *net.OpError unchanged: memberlist treats that as a failed probe.
 	return time.Now(), t.net.Write(packet, addr)
@@ -101,6 +113,9 @@ func (t *transport) stream(conn net.Conn) {
 func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if to.Name == "" {
 		return nil, errors.New("dial for gossip: no node is named")
+	}
+	if t.gate.spares(to.Name) {
+		return nil, fmt.Errorf("dial %s for gossip: the link is metered", to.Name)
 	}
 	addr, err := netip.ParseAddrPort(to.Addr)
 	if err != nil {

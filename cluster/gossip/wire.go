@@ -3,8 +3,6 @@ package gossip
 import (
 	"encoding/binary"
 	"net/netip"
-
-	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
 // The types of memberlist's messages that this package accepts. They are part of
@@ -71,8 +69,8 @@ func missedPing(msg []byte) string {
 	if len(msg) == 0 || msg[0] != msgIndirectPing {
 		return ""
 	}
-	var ping struct{ Node string }
-	if codec.NewDecoderBytes(msg[1:], &codec.MsgpackHandle{}).Decode(&ping) != nil {
+	ping, ok := decodeNumbered(msg)
+	if !ok {
 		return ""
 	}
 	return ping.Node

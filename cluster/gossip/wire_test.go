@@ -110,7 +110,7 @@ func TestStreamIsGuarded(t *testing.T) {
 		"sealed":       {10, 100, 0},
 		"without end":  {msgPushPull, maxStream + 1, maxStream},
 	} {
-		tr := newTransport(nil, nil, "me", simAddr(1), func([]byte) {})
+		tr := newTransport(nil, nil, "me", simAddr(1), New(Config{}))
 		here, there := net.Pipe()
 		s, ok := tr.guard(here, msgPushPull, msgPing)
 		if !ok {

@@ -3,10 +3,15 @@ package api
 import (
 	"net/netip"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 )
 
 // FeatureUnderlay is reported by nodes that can be part of a WireGuard network between nodes.
 const FeatureUnderlay Feature = "underlay"
+
+// FeatureMetered is reported by nodes that know MeteredLabel.
+const FeatureMetered Feature = "metered"
 
 // Labels of nodes, with the value "true".
 const (
@@ -16,6 +21,11 @@ const (
 	// MeteredLabel says that the node's traffic costs money: it is idle with as few bytes as possible.
 	MeteredLabel = "shoal.metered"
 )
+
+// Metered reports whether a node has MeteredLabel. It does not count on a manager. n may be nil.
+func (n *Node) Metered() bool {
+	return n != nil && n.Spec.Labels[MeteredLabel] == "true" && n.Spec.Role != swarm.NodeRoleManager && n.Role != swarm.NodeRoleManager
+}
 
 // Underlay is the WireGuard network that carries all traffic between a cluster's nodes. It is zero in
 // clusters whose nodes reach each other by themselves.

@@ -1,0 +1,156 @@
+package gossip
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// change changes the network while it runs.
+func (w *world) change(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+// traffic returns the bytes per second that a host sends and receives during some time.
+func (w *world) traffic(host int, during time.Duration) (perSecond int) {
+	w.change(func() { clear(w.link) })
+	time.Sleep(during)
+	w.change(func() { perSecond = int(float64(w.link[host]) / during.Seconds()) })
+	return perSecond
+}
+
+func (w *world) noFalseResults() {
+	w.t.Helper()
+	if gone, down := w.convicted(Unreachable), w.convicted(DaemonDown); gone+down > 0 {
+		w.t.Errorf("%d hosts were found unreachable, and %d daemons down", gone, down)
+	}
+}
+
+// lose cuts a host's power, and returns how long a node needs to be sure of that.
+func (w *world) lose(victim, observer int) time.Duration {
+	w.t.Helper()
+	w.hosts[victim].kill()
+	return w.await(20*time.Second, "the host is lost", func() bool { _, sure := w.hosts[observer].g.Lost(w.hosts[victim].id); return sure })
+}
+
+// TestSlowLinks: no result is wrong, from the start on, and the traffic is about that of a LAN.
+func TestSlowLinks(t *testing.T) {
+	for _, roundTrip := range []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, time.Second} {
+		t.Run(fmt.Sprint(roundTrip), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				w := newWorld(t, 8)
+				w.delay, w.loss = roundTrip/20, 0.05
+				w.far = func(int, int) time.Duration { return roundTrip * 9 / 20 }
+				w.startAll()
+				defer w.stopAll()
+				time.Sleep(20 * time.Second)
+				bytes := w.traffic(0, 2*time.Minute)
+				w.noFalseResults()
+				if bytes > 6000 {
+					t.Errorf("a node sends and receives %d bytes a second", bytes)
+				}
+				if got := w.hosts[0].g.Link(w.hosts[1].id).RoundTrip; got < roundTrip || got > roundTrip*11/10 {
+					t.Errorf("measured %s", got)
+				}
+				w.hosts[2].stop()
+				w.await(20*time.Second, "only the daemon is down", func() bool { return w.count(DaemonDown) == 7 })
+				time.Sleep(20 * time.Second)
+				if n := w.convicted(Unreachable); n > 0 {
+					t.Errorf("a host without its daemon was found unreachable %d times", n)
+				}
+				t.Logf("%d bytes a second in both directions; a lost host is found after %s", bytes, w.lose(3, 0))
+			})
+		})
+	}
+}
+
+// TestNearNodesStayFast: nodes far away do not slow down the others.
+func TestNearNodesStayFast(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 8)
+		w.far = func(from, to int) time.Duration {
+			if from < 5 == (to < 5) {
+				return 0
+			}
+			return 250 * time.Millisecond
+		}
+		w.startAll()
+		defer w.stopAll()
+		var all []time.Duration
+		for range 11 {
+			time.Sleep(10 * time.Second)
+			w.noFalseResults()
+			all = append(all, w.lose(4, 0))
+			time.Sleep(5 * time.Second)
+			w.hosts[4].boot()
+			w.await(20*time.Second, "it is back", func() bool { return w.count(Alive) == 8*7 })
+			w.forget()
+		}
+		distribution(t, "a near host is lost", all)
+		if median := all[len(all)/2]; median > time.Second {
+			t.Errorf("the median is %s", median)
+		}
+	})
+}
+
+// TestLinkBecomesSlow: late answers teach a node the new round trip.
+func TestLinkBecomesSlow(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		w.startAll()
+		defer w.stopAll()
+		time.Sleep(5 * time.Second)
+		w.change(func() { w.far = func(int, int) time.Duration { return 400 * time.Millisecond } })
+		time.Sleep(5 * time.Second)
+		w.forget()
+		time.Sleep(30 * time.Second)
+		w.noFalseResults()
+		if n := w.count(Alive); n != 12 {
+			t.Errorf("%d of 12 are alive", n)
+		}
+		w.change(func() { w.far = nil })
+		w.await(2*time.Second, "the link is fast again", func() bool { return !w.hosts[0].g.Link(w.hosts[1].id).Far() })
+	})
+}
+
+// TestPathIsReplaced: the time that the WireGuard network needs to find a relay is no failure.
+func TestPathIsReplaced(t *testing.T) {
+	for _, roundTrip := range []time.Duration{0, 500 * time.Millisecond} {
+		bubble(t, func(t *testing.T) {
+			w := newWorld(t, 5)
+			w.known = func(p *Peer, _ int) { p.Underlay = true }
+			w.far = func(int, int) time.Duration { return roundTrip / 2 }
+			w.startAll()
+			defer w.stopAll()
+			for range 5 {
+				time.Sleep(7 * time.Second)
+				w.setCut(func(from, to int) bool { return from == 0 || to == 0 })
+				time.Sleep(1500*time.Millisecond + 3*roundTrip)
+				w.setCut(nil)
+			}
+			time.Sleep(10 * time.Second)
+			w.noFalseResults()
+			t.Logf("round trip %s: a lost host is found after %s", roundTrip, w.lose(3, 0))
+		})
+	}
+}
+
+func TestReplayedPongDoesNotCount(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStamps()
+		nonce := s.next()
+		time.Sleep(time.Second)
+		if sent, ok := s.accept(nonce); !ok || time.Since(sent) != time.Second {
+			t.Errorf("the first answer: sent %s ago, %v", time.Since(sent), ok)
+		}
+		old := s.next()
+		time.Sleep(maxRoundTrip + time.Second)
+		for what, n := range map[string]uint64{"replayed": nonce, "old": old, "future": s.next() + 1, "foreign": s.next() + 1<<63} {
+			if _, ok := s.accept(n); ok {
+				t.Errorf("a %s answer counts", what)
+			}
+		}
+	})
+}

@@ -1,0 +1,77 @@
+package gossip
+
+import (
+	"testing"
+	"time"
+)
+
+// TestMeteredNode: gossip costs it nothing, also while others fail, and the managers' word
+// makes it and others probe.
+func TestMeteredNode(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const metered = 5
+		w := newWorld(t, 6)
+		w.hosts[metered].elsewhere = true
+		down := map[int]bool{}
+		w.startAll()
+		defer w.stopAll()
+		w.change(func() { w.known = func(p *Peer, n int) { p.Metered, p.Down = n == metered, down[n] } })
+		time.Sleep(5 * time.Second)
+		idle := func(when string) {
+			t.Helper()
+			w.traffic(metered, time.Minute)
+			w.change(func() {
+				if n := w.link[metered]; n > 0 {
+					t.Errorf("%s: %d bytes in a minute", when, n)
+				}
+			})
+		}
+		idle("with the label")
+		m := w.hosts[metered]
+		m.stop()
+		m.start()
+		w.await(5*time.Second, "it knows all after a restart", func() bool { return w.count(Alive) == 30 })
+		time.Sleep(5 * time.Second)
+		idle("after a restart")
+		w.noFalseResults()
+
+		w.lose(4, 0)
+		w.change(func() { down[4] = true })
+		w.await(5*time.Second, "it mutes a node that is down", func() bool { return m.g.Unreachable(w.hosts[4].id) })
+		time.Sleep(time.Second)
+		idle("while a node is down")
+		w.hosts[4].boot()
+		w.change(func() { down[4] = false })
+		w.await(5*time.Second, "that node is back", func() bool { return w.count(Alive) == 30 })
+
+		time.Sleep(checkManagersEvery)
+		w.lose(0, 1)
+		w.hosts[1].g.Check(m.id)
+		w.await(5*time.Second, "the next leader's ping shows it that the last one is lost", func() bool { return m.g.Unreachable(w.hosts[0].id) })
+
+		m.kill()
+		w.hosts[1].g.Check(m.id)
+		w.await(10*time.Second, "all find it lost", func() bool { _, sure := w.lost(m); return sure == 4 })
+	})
+}
+
+// TestMeteredNodeBesideEarlierRelease: a node that probes it as ever finds it alive, and lost.
+func TestMeteredNodeBesideEarlierRelease(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		w.known = func(p *Peer, n int) { p.Metered = n == 3 }
+		w.hosts[0].earlier = true
+		w.startAll()
+		defer w.stopAll()
+		time.Sleep(time.Minute)
+		w.noFalseResults()
+		w.hosts[0].g.mu.Lock()
+		listed := w.hosts[0].g.peers[w.hosts[3].id].listed
+		w.hosts[0].g.mu.Unlock()
+		if !listed {
+			t.Error("memberlist of the earlier release does not list it, and would connect to it every second")
+		}
+		w.hosts[3].kill()
+		w.await(2*time.Second, "it is unreachable", func() bool { return w.hosts[0].g.Unreachable(w.hosts[3].id) })
+	})
+}
