@@ -15,6 +15,7 @@ type leaderSigns struct {
 	silent     time.Duration // since its last message
 	streams    int           // that it has open to this node
 	roundTrip  time.Duration // to its host
+	outage     time.Duration // for which the path to its host may lose all packets
 	refused    bool          // its host answered last that no process listens on its port
 	unanswered time.Duration // how long its host has answered no connection attempt
 }
@@ -36,7 +37,7 @@ func (s leaderSigns) lost(timeout time.Duration) (why string) {
 		if s.streams == 0 {
 			return "its process has ended"
 		}
-	case s.silent >= timeout && s.unanswered >= max(timeout/2, 3*s.roundTrip):
+	case s.silent >= timeout && s.unanswered >= max(timeout/2, 3*s.roundTrip, s.outage):
 		return "its host does not answer"
 	}
 	return ""
@@ -53,6 +54,7 @@ type votePlan struct {
 	voters []raft.Server // to ask: all but this node and the lost leader
 	needed int           // votes of others
 	turn   int           // the number of voters that should ask first
+	delay  time.Duration // that slow links add to a turn
 }
 
 // planVote returns ok if this node may be elected. The followers take turns, in
@@ -92,10 +94,10 @@ type candidate struct {
 func (p votePlan) starts(lost time.Time, other candidate, timeout time.Duration) time.Time {
 	switch {
 	case other.asked.IsZero():
-		return lost.Add(time.Duration(p.turn) * turnTime)
+		return lost.Add(time.Duration(p.turn) * (turnTime + p.delay))
 	case other.behind:
 		return lost
 	default: // it is being elected, which takes several writes to disks
-		return other.asked.Add(timeout / 2)
+		return other.asked.Add(timeout/2 + 2*p.delay)
 	}
 }

@@ -48,6 +48,7 @@ type leaderWatch struct {
 	raft    *raft.Raft
 	self    raft.ServerID
 	timeout time.Duration
+	links   Links
 	prober  Prober
 	votes   raft.WithPreVote
 	rpcs    chan<- raft.RPC // to this node's raft
@@ -68,7 +69,7 @@ func (r *Raft) watchLeader(h *raft.Raft, prober Prober, f *fence, stop <-chan st
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	w := &leaderWatch{
-		raft: h, self: raft.ServerID(r.nodeID), timeout: r.cfg.ElectionTimeout,
+		raft: h, self: raft.ServerID(r.nodeID), timeout: r.cfg.ElectionTimeout, links: r.cfg.Links,
 		prober: prober, votes: f, rpcs: f.rpcs, changed: &r.leaderSeen, log: r.log,
 	}
 	go func() { <-stop; cancel() }()
@@ -121,6 +122,8 @@ func (w *leaderWatch) follows(term uint64, leader raft.ServerID) bool {
 func (w *leaderWatch) signs(leader raft.ServerID) (s leaderSigns, ended <-chan struct{}) {
 	s.silent = time.Since(w.raft.LastContact())
 	s.streams, s.roundTrip, ended = w.prober.Streams(string(leader))
+	l := w.links(string(leader))
+	s.roundTrip, s.outage = max(s.roundTrip, l.Trips(1)), l.Outage()
 	return s, ended
 }
 
@@ -171,7 +174,8 @@ func (w *leaderWatch) examine(ctx context.Context, term uint64, leader raft.Serv
 		}
 	}
 	probes.Go(probe)
-	tick := time.NewTicker(probeEvery)
+	every := max(probeEvery, w.links(string(leader)).Trips(1)/8)
+	tick := time.NewTicker(every)
 	defer tick.Stop()
 	refused, accepted := false, false // by the last answer
 	answered, last := time.Now(), time.Now()
@@ -181,7 +185,7 @@ func (w *leaderWatch) examine(ctx context.Context, term uint64, leader raft.Serv
 			accepted, answered = !refused, time.Now()
 		case <-tick.C:
 			now := time.Now()
-			if now.Sub(last) > probeEvery+probeLate {
+			if now.Sub(last) > every+probeLate {
 				answered = now
 			}
 			last = now
@@ -205,13 +209,15 @@ func (w *leaderWatch) examine(ctx context.Context, term uint64, leader raft.Serv
 // election timeout, raft's timers go on.
 func (w *leaderWatch) replace(ctx context.Context, term uint64, leader raft.ServerID) {
 	lost := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
+	servers := w.raft.GetConfiguration().Configuration().Servers
+	ctx, cancel := context.WithTimeout(ctx, planTimeouts(w.timeout, servers, w.self, leader, w.links).election)
 	defer cancel()
 	w.forgetLeader(ctx, term)
-	plan, ok := planVote(w.raft.GetConfiguration().Configuration().Servers, w.self, leader)
+	plan, ok := planVote(servers, w.self, leader)
 	if !ok {
 		return
 	}
+	plan.delay = w.links(string(leader)).Trips(2)
 	agreed, votes, asking := make(chan struct{}), 0, false
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"shoal/internal/link"
 	"shoal/internal/test/sim"
 )
 
@@ -18,6 +19,7 @@ type simGroup struct {
 	net     *sim.Network
 	members map[string]*member
 	ends    map[string]*simEnd
+	links   atomic.Pointer[func(a, b string) link.Link] // nil: a LAN
 }
 
 // simEnd is a member's end of the network.
@@ -53,6 +55,12 @@ func newSimGroup(t *testing.T, n int) *simGroup {
 		g.members[id] = startMember(t, RaftConfig{
 			Dir: filepath.Join(dir, id), Key: testKey(id), Start: start,
 			Transport: func() (raft.Transport, error) { return g.ends[id], nil },
+			Links: func(other string) link.Link {
+				if of := g.links.Load(); of != nil {
+					return (*of)(id, other)
+				}
+				return link.Link{}
+			},
 		})
 		g.members["n1"].waitLeader(t)
 		if i > 0 {

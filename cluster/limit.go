@@ -58,6 +58,9 @@ func (c *limitedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// NetConn returns the TCP connection.
+func (c *limitedConn) NetConn() net.Conn { return c.Conn }
+
 // trust lifts the byte limit after the handshake.
 func (c *limitedConn) trust() { c.trusted.Store(true) }
 

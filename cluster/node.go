@@ -33,6 +33,7 @@ type NodeConfig struct {
 	Machine     StateMachine // managers only
 	Nodes       *store.Store // the cluster's nodes, for managers; nil admits every valid certificate
 	Resolve     Resolver     // returns other managers' addresses; nil if there are none
+	Links       Links        // see RaftConfig
 	Logger      *zap.Logger
 
 	SnapshotEntries uint64 // see RaftConfig
@@ -72,6 +73,7 @@ func NewNode(cfg NodeConfig) *Node {
 		After:           cfg.After,
 		Machine:         cfg.Machine,
 		Transport:       n.Port.RaftTransport(resolve),
+		Links:           cfg.Links,
 		Logger:          log,
 		SnapshotEntries: cfg.SnapshotEntries,
 	})

@@ -15,6 +15,7 @@ import (
 
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
+	"shoal/internal/link"
 	"shoal/internal/notify"
 )
 
@@ -49,6 +50,7 @@ type RaftConfig struct {
 	After     Epoch // Recover begins a higher one
 	Machine   StateMachine
 	Transport func() (raft.Transport, error) // called once by Run, which closes it
+	Links     Links                          // lengthen the timeouts; nil: all servers are in one LAN
 	Logger    *zap.Logger
 
 	SnapshotEntries uint64 // entries between snapshots, 10000
@@ -57,7 +59,7 @@ type RaftConfig struct {
 	SnapshotSize    int64  // least data of entries between snapshots, 64 MB; see logsize.go
 
 	// ElectionTimeout is how long followers wait for the leader before they start
-	// an election, 300 ms. The leader sends heartbeats every 30 to 60 ms, so at
+	// an election, 300 ms in a LAN. The leader sends heartbeats every 30 to 60 ms, so at
 	// least five in a row must be lost. DESIGN.md has measurements.
 	ElectionTimeout time.Duration
 
@@ -85,6 +87,9 @@ func (c *RaftConfig) setDefaults() {
 	if c.RetainSnapshots == 0 {
 		c.RetainSnapshots = 2
 	}
+	if c.Links == nil {
+		c.Links = func(string) link.Link { return link.Link{} }
+	}
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
@@ -108,6 +113,8 @@ type Raft struct {
 	leaving atomic.Int32 // leadership transfers in progress; proposals are refused meanwhile
 
 	leaderSeen signal // fires when raft starts or ends, and when the known leader changes
+
+	configuring sync.Mutex // see reconfigure
 
 	mu        sync.RWMutex
 	raft      *raft.Raft     // nil unless running
@@ -336,9 +343,8 @@ func (r *Raft) SetSnapshots(s Snapshots) error {
 	if r.raft == nil {
 		return r.notRunning()
 	}
-	c := r.raft.ReloadableConfig()
-	c.SnapshotThreshold, c.TrailingLogs = s.Entries, s.Trailing
-	return errors.Join(r.raft.ReloadConfig(c), r.snapshots.keep(s.Retain))
+	err := r.reconfigure(r.raft, func(c *raft.Config) { c.SnapshotThreshold, c.TrailingLogs = s.Entries, s.Trailing })
+	return errors.Join(err, r.snapshots.keep(s.Retain))
 }
 
 func (r *Raft) Snapshot(ctx context.Context) error {

@@ -69,6 +69,7 @@ func (r *Raft) Run(ctx context.Context) error {
 		r.leaderSeen.fire() // a leader may have been elected before there was an observer
 		close(r.ready)
 		beside.Go(func() { r.limitLog(h, &machine.applied, snapshots, stop) })
+		beside.Go(func() { r.followLinks(h, stop) })
 		if prober, ok := transport.(Prober); ok {
 			beside.Go(func() { r.watchLeader(h, prober, fenced, stop) })
 		}

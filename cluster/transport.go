@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"shoal/internal/link"
 )
 
 // Dial connects to a node for one protocol.
@@ -40,6 +42,16 @@ func NewTransport(dial Dial) *Transport {
 	}
 	return t
 }
+
+// Over gives pings the time that they may need on a link. It must be called before the first
+// request, and returns t.
+func (t *Transport) Over(l link.Link) *Transport {
+	t.http.HTTP2.PingTimeout = pingTimeout + l.Stall(pingLosses)
+	return t
+}
+
+// pingLosses is how often in a row a ping may be lost.
+const pingLosses = 4
 
 func (t *Transport) open(conn *tls.Conn, err error) (*tls.Conn, error) {
 	if err != nil {
@@ -147,6 +159,9 @@ type watched struct {
 }
 
 func watch(c net.Conn) *watched { return &watched{Conn: c, closed: make(chan struct{})} }
+
+// NetConn returns the TCP connection.
+func (w *watched) NetConn() net.Conn { return w.Conn }
 
 func (w *watched) Read(b []byte) (int, error) {
 	n, err := w.Conn.Read(b)

@@ -20,6 +20,7 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/ca"
 	"shoal/cluster/session"
+	"shoal/internal/link"
 )
 
 // Hosts returns the current address of a node's host, if it is known.
@@ -35,6 +36,7 @@ type ClientConfig struct {
 	Hosts    Hosts
 	Resolve  cluster.Resolver // returns where another manager listens
 	Reach    Reachability     // nil: unknown
+	Links    cluster.Links    // nil: all nodes are in one LAN
 }
 
 // Client sends requests to other nodes.
@@ -90,10 +92,23 @@ func (c *Client) next() (swarm.Peer, bool) {
 
 // transport returns a transport for HTTP/2 to one node, which must be the expected
 // one.
-func transport(port *cluster.Port, addr string, expect ca.Peer) *cluster.Transport {
+func (c *Client) transport(nodeID, addr string) *cluster.Transport {
 	return cluster.NewTransport(func(ctx context.Context, protocol string) (*tls.Conn, error) {
-		return port.Dial(ctx, addr, protocol, expect)
-	})
+		return c.cfg.Cluster.Port.Dial(ctx, addr, protocol, ca.Peer{NodeID: nodeID})
+	}).Over(c.link(nodeID))
+}
+
+func (c *Client) link(nodeID string) link.Link {
+	if c.cfg.Links == nil {
+		return link.Link{}
+	}
+	return c.cfg.Links(nodeID)
+}
+
+// LeaderLink returns the path to the manager of the last LeaderTransport.
+func (c *Client) LeaderLink() link.Link {
+	asked, _ := c.asked.Load().(string)
+	return c.link(asked)
 }
 
 func (c *Client) toManager(nodeID, addr string) *cluster.Transport {
@@ -103,7 +118,7 @@ func (c *Client) toManager(nodeID, addr string) *cluster.Transport {
 			c.cfg.Managers.failed(nodeID, addr)
 		}
 		return conn, err
-	})
+	}).Over(c.link(nodeID))
 }
 
 // Get requests something from a specific node.
@@ -117,7 +132,7 @@ func (c *Client) Post(ctx context.Context, nodeID, addr, path string, in, out an
 }
 
 func (c *Client) askNode(ctx context.Context, method, nodeID, addr, path string, in, out any) error {
-	t := transport(c.cfg.Cluster.Port, addr, ca.Peer{NodeID: nodeID})
+	t := c.transport(nodeID, addr)
 	defer t.CloseIdleConnections()
 	return Ask(ctx, t, method, "https://"+addr+path, in, out)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/containerd/errdefs/pkg/errhttp"
 
 	"shoal/cluster"
-	"shoal/cluster/ca"
 )
 
 // Open posts a request to a specific node, and returns the body of its response, which may
@@ -31,7 +30,7 @@ func (c *Client) Exchange(ctx context.Context, nodeID, addr, path string, in io.
 	if err != nil {
 		return nil, err
 	}
-	t := transport(c.cfg.Cluster.Port, addr, ca.Peer{NodeID: nodeID})
+	t := c.transport(nodeID, addr)
 	resp, err := t.RoundTrip(req)
 	if err != nil {
 		t.CloseIdleConnections()

@@ -38,8 +38,9 @@ type Network struct {
 	cut   map[link]bool
 	held  map[string]chan struct{} // paused hosts; closed on Resume
 	loss  float64
-	twice float64       // probability that a message is duplicated
-	slow  time.Duration // maximum extra delay
+	twice float64                             // probability that a message is duplicated
+	slow  time.Duration                       // maximum extra delay
+	far   func(from, to string) time.Duration // delay of a link; nil: none
 	peers map[string]*Transport
 	terms map[uint64]string // leader of each term
 	wrong []string          // violations of raft's guarantees
@@ -63,6 +64,22 @@ func (n *Network) Disturb(loss, twice float64, slow time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loss, n.twice, n.slow = loss, twice, slow
+}
+
+// Distance gives each link a delay. A lost message is then sent again a round trip later.
+func (n *Network) Distance(oneWay func(from, to string) time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.far = oneWay
+}
+
+func (n *Network) distance(l link) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.far == nil {
+		return 0
+	}
+	return n.far(l.from, l.to)
 }
 
 // Cut blocks all messages from one host to another. The opposite direction is a
@@ -153,7 +170,7 @@ func (n *Network) Carry(ctx context.Context, from, to string) error {
 	if err := n.Gate(ctx, from); err != nil {
 		return err
 	}
-	for retry := firstRetry; ; retry *= 2 {
+	for retry := firstRetry + 2*n.distance(link{from, to}); ; retry *= 2 {
 		delay, lost, reset := n.fate(link{from, to})
 		if reset {
 			return ErrReset
@@ -171,10 +188,11 @@ func (n *Network) Carry(ctx context.Context, from, to string) error {
 }
 
 func (n *Network) fate(l link) (delay time.Duration, lost, reset bool) {
+	far := n.distance(l)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := n.chance(l)
-	delay = minDelay + time.Duration(r.Int64N(int64(maxDelay-minDelay)))
+	delay = far + minDelay + time.Duration(r.Int64N(int64(maxDelay-minDelay)))
 	if n.slow > 0 {
 		delay += time.Duration(r.Int64N(int64(n.slow)))
 	}
