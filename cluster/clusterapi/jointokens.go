@@ -88,6 +88,8 @@ func validateJoinToken(req api.JoinTokenRequest) error {
 		return control.Invalid("the labels of the join token have %d bytes, and may have %d", size, maxJoinTokenLabels)
 	case removes && req.Role == swarm.NodeRoleManager:
 		return control.Invalid("remove-after is for workers: a manager is never removed automatically")
+	case req.Labels[api.MeteredLabel] == "true" && req.Role == swarm.NodeRoleManager:
+		return meteredManager("a join token for managers")
 	}
 	if err := api.UnknownNodeSetting(req.Labels); err != nil {
 		return control.Invalid("%v", err)

@@ -78,6 +78,9 @@ func UpdateNode(ctx context.Context, c *control.Control, ref string, version uin
 		if err := checkNodeLabels(spec.Labels, n.Spec.Labels); err != nil {
 			return err
 		}
+		if meteredAsManager(spec) && !meteredAsManager(n.Spec) { // earlier releases stored any label
+			return meteredManager("node " + control.NodeName(&tx.View, n.ID))
+		}
 		if n.Spec.Role == swarm.NodeRoleManager && spec.Role == swarm.NodeRoleWorker {
 			if err := checkDemote(c, tx, n); err != nil {
 				return err
@@ -92,6 +95,14 @@ func UpdateNode(ctx context.Context, c *control.Control, ref string, version uin
 		n.Spec = spec
 		return tx.Put(n)
 	})
+}
+
+func meteredAsManager(s swarm.NodeSpec) bool {
+	return s.Role == swarm.NodeRoleManager && s.Labels[api.MeteredLabel] == "true"
+}
+
+func meteredManager(what string) error {
+	return control.Invalid("label %s=true of %s: a manager cannot be metered, as managers exchange heartbeats many times a second; use a worker, or leave the label out", api.MeteredLabel, what)
 }
 
 // checkDemote rejects a demotion that would leave no manager or no quorum. The

@@ -31,6 +31,8 @@ func TestNodes(t *testing.T) {
 	controltest.WantError(t, clusterapi.UpdateNode(ctx, w.Control, "n1", version, demoted), errdefs.IsInvalidArgument, "attempting to demote the last manager of the swarm")
 	controltest.WantError(t, clusterapi.UpdateNode(ctx, w.Control, "n1", version, swarm.NodeSpec{Role: "boss"}), errdefs.IsInvalidArgument, `invalid Role: "boss": --role must be worker or manager`)
 	controltest.WantError(t, clusterapi.UpdateNode(ctx, w.Control, "n1", version, swarm.NodeSpec{Availability: "maybe"}), errdefs.IsInvalidArgument, `invalid Availability: "maybe": --availability must be active, pause or drain`)
+	metered := swarm.NodeSpec{Annotations: swarm.Annotations{Labels: map[string]string{api.MeteredLabel: "true"}}, Role: swarm.NodeRoleManager}
+	controltest.WantError(t, clusterapi.UpdateNode(ctx, w.Control, "n1", version, metered), errdefs.IsInvalidArgument, "label shoal.metered=true of node n1: a manager cannot be metered")
 	drained := swarm.NodeSpec{Annotations: swarm.Annotations{Labels: map[string]string{"zone": "a"}}, Role: swarm.NodeRoleManager, Availability: swarm.NodeAvailabilityDrain}
 	if err := clusterapi.UpdateNode(ctx, w.Control, "n1", version, drained); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"shoal/internal/api"
+	"shoal/internal/link"
 	"shoal/internal/notify"
 )
 
@@ -77,6 +78,19 @@ func (s *Server) Ask(ctx context.Context, method string, args any, only ...strin
 	case <-ctx.Done():
 	}
 	return q.end(ctx), nil
+}
+
+// Delay returns how much longer than in a LAN it may take until all connected nodes, or only
+// some, have answered a question.
+func (s *Server) Delay(only ...string) time.Duration {
+	if len(only) == 0 {
+		only = s.Connected()
+	}
+	var slowest link.Link
+	for _, id := range only {
+		slowest = link.Slower(slowest, s.cfg.Hosts.Link(id))
+	}
+	return slowest.Stall(2)
 }
 
 // question collects the answers to a question.

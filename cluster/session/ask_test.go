@@ -70,7 +70,7 @@ func TestSlowdown(t *testing.T) {
 			t.Errorf("with %d sessions heartbeats are %d times rarer, want %d", step.sessions, now, step.want)
 		}
 	}
-	if got := (timing{defaultHeartbeat, 2 * time.Second}).interval(); got != 2*time.Second {
+	if got := (timing{period: defaultHeartbeat, longer: 2 * time.Second}).interval(); got != 2*time.Second {
 		t.Errorf("every %s", got)
 	}
 }

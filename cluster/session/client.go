@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"shoal/internal/api"
+	"shoal/internal/link"
 	"shoal/internal/notify"
 )
 
@@ -63,6 +64,8 @@ type ClientConfig struct {
 	// Lost, if set, returns an error when the manager that Leader returned last is known to be lost,
 	// which ends the session before it times out.
 	Lost func(ctx context.Context) error
+	// Link, if set, returns the path to that manager.
+	Link func() link.Link
 	Log  *zap.Logger
 }
 
@@ -70,9 +73,10 @@ type ClientConfig struct {
 // the current leader and sends everything again.
 type Client struct {
 	*Outbox
-	cfg  ClientConfig
-	log  *zap.Logger
-	last *assembly // with the last complete state; nil before that
+	cfg     ClientConfig
+	log     *zap.Logger
+	last    *assembly // with the last complete state; nil before that
+	metered bool      // the last session was
 
 	refused atomic.Pointer[replacedError] // the leader that the node does not follow; nil during a session
 }
@@ -86,6 +90,9 @@ func NewClient(cfg ClientConfig) *Client {
 	}
 	if cfg.Lost == nil {
 		cfg.Lost = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+	}
+	if cfg.Link == nil {
+		cfg.Link = func() link.Link { return link.Link{} }
 	}
 	if cfg.Outbox == nil {
 		cfg.Outbox = NewOutbox()
@@ -119,7 +126,11 @@ func (c *Client) Run(ctx context.Context) error {
 		if !notify.Sleep(ctx, pause/2+rand.N(pause)) {
 			return ctx.Err()
 		}
-		pause = min(2*pause, maxPause)
+		if pause *= 2; c.metered {
+			pause = min(pause, meteredPause)
+		} else {
+			pause = min(pause, maxPause)
+		}
 		c.ready.Notify()
 	}
 }
@@ -164,7 +175,7 @@ func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-ch
 			return ctx.Err()
 		case r := <-beats:
 			ticker.Reset(r.interval())
-			frames = []nodeFrame{{Period: r.period, Interval: r.longer}}
+			frames = []nodeFrame{{Period: r.period, Interval: r.longer, Metered: r.metered}}
 		case claim := <-replacement:
 			frames = []nodeFrame{{Claim: claim}}
 		case <-ticker.C:
@@ -187,12 +198,13 @@ func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-ch
 
 // read processes the leader's frames.
 func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.RoundTripper, base string, stream io.ReadCloser, connected func(), beats chan<- timing, replacement chan<- []byte) error {
-	silence := time.AfterFunc(helloTimeout, func() { _ = stream.Close() })
+	silence := time.AfterFunc(helloTimeout+c.cfg.Link().Stall(sessionLosses), func() { _ = stream.Close() })
 	defer silence.Stop()
 	var r timing // not known before the welcome
+	alive := func() { silence.Reset(r.patience() + c.cfg.Link().Stall(sessionLosses)) }
 	frames := newFrameReader(heard{stream, func() {
 		if r.period > 0 { // a large frame may take longer than that to arrive
-			silence.Reset(r.patience())
+			alive()
 		}
 	}})
 	var f leaderFrame
@@ -208,9 +220,10 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 	}
 	c.refused.Store(nil)
 	connected()
-	r = timing{f.Welcome.Heartbeat, f.Welcome.Interval}
+	r = timing{f.Welcome.Heartbeat, f.Welcome.Interval, f.Welcome.Metered}
+	c.metered = r.metered
 	beats <- r
-	silence.Reset(r.patience())
+	alive()
 
 	// Apply states concurrently: heartbeats must be read meanwhile.
 	states := make(chan complete, 1)
@@ -230,9 +243,10 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 			return c.part(ctx, base, instead, replacement, stream, frames)
 		}
 		if f.Heartbeat > 0 {
-			r = timing{f.Heartbeat, f.Interval}
+			r = timing{f.Heartbeat, f.Interval, f.Metered}
+			c.metered = r.metered
 		}
-		silence.Reset(r.patience())
+		alive()
 		switch {
 		case f.Heartbeat > 0:
 			select {

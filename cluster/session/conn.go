@@ -31,6 +31,7 @@ type conn struct {
 	held     atomic.Pointer[api.HeldPorts] // nil before the node has sent its list
 
 	woken    notify.Chan                     // something may have changed
+	beat     notify.Chan                     // a metered node has sent a heartbeat
 	own      ownNews                         // what of it is the node's own
 	reader   atomic.Pointer[reader]          // by which urgent changes are found; nil before the first state
 	judged   *reader                         // what reader was made from
@@ -45,7 +46,7 @@ func newConn(s *Server, ctx context.Context, nodeID string) *conn {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c := &conn{
 		server: s, nodeID: nodeID, ctx: ctx, cancel: cancel, done: make(chan struct{}),
-		woken: notify.NewChan(), out: make(chan leaderFrame), asked: queue{ready: notify.NewChan()},
+		woken: notify.NewChan(), beat: notify.NewChan(), out: make(chan leaderFrame), asked: queue{ready: notify.NewChan()},
 	}
 	c.wake(ownChange{all: true})
 	return c
@@ -67,6 +68,13 @@ func (n *ownNews) add(c ownChange) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.all.add(c)
+}
+
+// waiting reports whether the node may have to hear of something.
+func (n *ownNews) waiting() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.all.news()
 }
 
 func (n *ownNews) take() ownChange {
@@ -111,7 +119,7 @@ func (c *conn) serve(w http.ResponseWriter) error {
 	}
 	defer s.Close()
 	defer atEnd(c.ctx, s.interrupt)()
-	hush := time.AfterFunc(helloTimeout, func() { c.cancel(errors.New("no Hello")) })
+	hush := time.AfterFunc(helloTimeout+c.server.cfg.Hosts.Link(c.nodeID).Stall(sessionLosses), func() { c.cancel(errors.New("no Hello")) })
 	frames := newFrameReader(s)
 	var first nodeFrame
 	err = frames.next(&first)
@@ -175,16 +183,20 @@ func (c *conn) cause(err error) error {
 // receive processes the node's frames.
 func (c *conn) receive(ctx context.Context, g *errgroup.Group, frames *frameReader) error {
 	beats := c.timing()
+	var stall time.Duration
 	for {
 		var f nodeFrame
 		if err := frames.next(&f); err != nil {
 			return err
 		}
 		if f.Period > 0 {
-			beats = timing{f.Period, f.Interval}
+			beats = timing{f.Period, f.Interval, f.Metered}
 		}
 		c.server.heartbeatMonitor.recordHeartbeat(c.nodeID, beats)
-		if err := c.delivery.check(MaxMissedPeriods*beats.period, c.behind); err != nil {
+		if c.delivery.began.Load() != 0 { // otherwise it does not matter
+			stall = c.server.cfg.Hosts.Link(c.nodeID).Stall(sessionLosses)
+		}
+		if err := c.delivery.check(MaxMissedPeriods*beats.period+stall, c.behind); err != nil {
 			return err
 		}
 		if f.Clients != nil { // also with a Hello
@@ -192,6 +204,8 @@ func (c *conn) receive(ctx context.Context, g *errgroup.Group, frames *frameRead
 			c.wake(ownChange{})
 		}
 		switch {
+		case f.Beat && beats.metered:
+			c.beat.Notify()
 		case f.Hello != nil:
 			if err := c.server.heartbeatMonitor.hello(ctx, c.nodeID, beats, f.Hello); err != nil {
 				return err

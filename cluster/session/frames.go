@@ -40,6 +40,7 @@ type leaderFrame struct {
 	Welcome      *welcome      `json:",omitempty"`
 	Heartbeat    time.Duration `json:",omitempty"` // the new heartbeat period
 	Interval     time.Duration `json:",omitempty"` // with it: see timing
+	Metered      bool          `json:",omitempty"` // with it, too
 	Beat         bool          `json:",omitempty"`
 	Claim        []byte        `json:",omitempty"` // replaces that of the welcome
 	Node         *api.Node     `json:",omitempty"`
@@ -83,6 +84,7 @@ type welcome struct {
 	AddrPools    []netip.Prefix
 	Heartbeat    time.Duration
 	Interval     time.Duration `json:",omitempty"` // see timing
+	Metered      bool          `json:",omitempty"`
 	Features     []api.Feature `json:",omitempty"` // of the leader
 	Term         uint64        `json:",omitempty"` // of raft
 	Claim        []byte        `json:",omitempty"` // proves to others that it leads in that term's epoch
@@ -147,6 +149,7 @@ type nodeFrame struct {
 	Beat     bool            `json:",omitempty"`
 	Period   time.Duration   `json:",omitempty"` // the new heartbeat period of the node
 	Interval time.Duration   `json:",omitempty"` // with it: see timing
+	Metered  bool            `json:",omitempty"` // with it, too
 	Report   *api.TaskReport `json:",omitempty"`
 	Answer   *nodeAnswer     `json:",omitempty"`
 	// Applied is the number of a commit that the node has applied: it sends new

@@ -14,6 +14,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/link"
 	"shoal/internal/notify"
 )
 
@@ -32,8 +33,9 @@ type heartbeatMonitor struct {
 	// which they count as having failed together with others.
 	recentlyDown map[string]time.Time
 	// arrived is when a node first connected to this leader that was READY before.
-	arrived time.Time
-	ready   notify.Chan // wakes run: there is a node that it does not know yet, or gossip has news
+	arrived    time.Time
+	checkedAll time.Time   // when all metered nodes were last probed
+	ready      notify.Chan // wakes run: there is a node that it does not know yet, or gossip has news
 
 	holding bool // used by run only
 }
@@ -43,6 +45,8 @@ type reachability interface {
 	Unreachable(nodeID string) bool
 	DaemonDown(nodeID string) bool
 	Lost(nodeID string) (since time.Time, sure bool)
+	Link(nodeID string) link.Link
+	Check(nodeID string)
 }
 
 func newHeartbeatMonitor(s *store.Store, log *zap.Logger, period func() time.Duration, hosts reachability, onDown func(string)) *heartbeatMonitor {
@@ -59,7 +63,7 @@ func (p *heartbeatMonitor) recordHeartbeat(nodeID string, r timing) {
 	}
 	delete(p.recentlyDown, nodeID)
 	p.signs[nodeID] = lastHeartbeat{last: time.Now(), timing: r}
-	if !known {
+	if !known || r.metered != before.metered {
 		p.ready.Notify()
 	}
 }
@@ -119,6 +123,7 @@ func (p *heartbeatMonitor) run(ctx context.Context) error {
 	first := lastHeartbeat{last: time.Now(), timing: timing{period: p.period()}, grace: grace(p.period(), v.Nodes.Len())}
 	for n := range v.Nodes.All() {
 		if n.Status.State == swarm.NodeStateReady {
+			first.timing = timingOf(v, n.ID, p.period())
 			p.signs[n.ID] = first
 		}
 	}
@@ -188,6 +193,7 @@ func (p *heartbeatMonitor) evaluate() evaluation {
 			continue
 		}
 		s.lost, s.sure = p.hosts.Lost(id)
+		s.stall = p.hosts.Link(id).Stall(sessionLosses)
 		p.signs[id] = s
 		if s.grace > 0 && s.lost.IsZero() && s.last.Before(p.arrived) {
 			s.last = p.arrived // as long as others come, it may be waiting for its turn
@@ -204,6 +210,7 @@ func (p *heartbeatMonitor) evaluate() evaluation {
 		}
 	}
 	j := evaluateNodes(ready, len(p.recentlyDown), p.period(), now)
+	j.next = min(j.next, p.checkMetered(ready, now))
 	// A remaining session of a node that is already DOWN would delay every task
 	// that must stop.
 	for id, s := range others {
@@ -246,7 +253,9 @@ type lastHeartbeat struct {
 	lost   time.Time // since when its host does not answer gossip; zero if it does
 	sure   bool      // several nodes agree on that
 	// grace is how much longer it may be silent before its first sign to this leader.
-	grace time.Duration
+	grace   time.Duration
+	stall   time.Duration // how much longer its link may delay a heartbeat
+	checked bool          // it is metered, and gossip was asked to probe it
 }
 
 // maxMissedBeats is how many heartbeats may be missing before a node is DOWN if
@@ -267,8 +276,13 @@ const (
 // the cluster's period and the one that the node uses, which may not have changed yet.
 func (s lastHeartbeat) deadline(period, late time.Duration) time.Time {
 	s.period = max(period, s.period)
-	if s.lost.IsZero() {
-		return s.last.Add(MaxMissedPeriods*s.period + s.grace)
+	switch {
+	case s.metered && s.lost.IsZero(): // it notices a broken connection only by its next heartbeat
+		return s.last.Add(2*s.interval() + MaxMissedPeriods*s.period + s.grace + s.stall)
+	case s.metered:
+		return s.last.Add(s.interval() + MaxMissedPeriods*s.period)
+	case s.lost.IsZero():
+		return s.last.Add(MaxMissedPeriods*s.period + s.grace + s.stall)
 	}
 	silence := maxMissedBeats * s.interval()
 	if s.sure {
@@ -345,7 +359,7 @@ func (p *heartbeatMonitor) down(ctx context.Context, nodeID string) error {
 	delete(p.signs, nodeID)
 	p.recentlyDown[nodeID] = time.Now().Add(MaxMissedPeriods * period)
 	p.mu.Unlock()
-	message := fmt.Sprintf("no heartbeat for %s", time.Since(s.last).Round(100*time.Millisecond))
+	message := "no heartbeat since " + s.last.UTC().Format(time.DateTime) + " UTC"
 	changed := false
 	err := p.store.Update(ctx, func(tx *store.Tx) error {
 		n, ok := tx.Nodes.Get(nodeID)

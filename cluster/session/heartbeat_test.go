@@ -20,6 +20,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/link"
 )
 
 func TestJudge(t *testing.T) {
@@ -108,10 +109,12 @@ type ward struct {
 	logs   *observer.ObservedLogs
 	quorum *slow
 
-	mu   sync.Mutex
-	gone map[string]time.Time
-	sure bool
-	down []string // nodes whose sessions were ended
+	mu      sync.Mutex
+	gone    map[string]time.Time
+	sure    bool
+	link    link.Link
+	checked []string
+	down    []string // nodes whose sessions were ended
 }
 
 // Unreachable implements reachability.
@@ -122,6 +125,20 @@ func (w *ward) Lost(id string) (time.Time, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.gone[id], w.sure
+}
+
+// Link implements reachability.
+func (w *ward) Link(string) link.Link {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.link
+}
+
+// Check implements reachability.
+func (w *ward) Check(id string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.checked = append(w.checked, id)
 }
 
 // DaemonDown implements reachability.

@@ -17,6 +17,7 @@ import (
 
 // lossy reports all hosts as reachable or all as unreachable.
 type lossy struct {
+	allThere
 	gone atomic.Bool
 	news notify.Chan
 }

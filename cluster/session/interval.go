@@ -9,7 +9,13 @@ type timing struct {
 	period time.Duration
 	// longer is the interval between two heartbeats if it is longer than usual, else 0.
 	longer time.Duration
+	// metered is set if the leader only answers the node's heartbeats; see metered.go.
+	metered bool
 }
+
+// sessionLosses is how often in a row a packet of a session may be lost. Waiting that long costs
+// little, as gossip finds a lost host earlier.
+const sessionLosses = 5
 
 // beatsPerPeriod is how many heartbeats a node usually sends per heartbeat period of the
 // cluster. Several in it detect a silence early.
@@ -21,6 +27,9 @@ func (t timing) interval() time.Duration { return max(t.longer, t.period/beatsPe
 // patience returns how long a node waits for a sign of the leader before it looks for
 // another one. A false alarm only costs a reconnection.
 func (t timing) patience() time.Duration {
+	if t.metered {
+		return t.longer + MaxMissedPeriods*t.period
+	}
 	return max(leaderPatience*t.period/beatsPerPeriod, leaderPatience/2*t.longer)
 }
 
@@ -54,17 +63,17 @@ const connectTime = 5 * time.Millisecond
 func grace(period time.Duration, nodes int) time.Duration {
 	d := time.Duration(nodes) * connectTime
 	if n := slowdown(1, nodes); n > 1 {
-		d += timing{period, time.Duration(n) * period / beatsPerPeriod}.patience()
+		d += timing{period: period, longer: time.Duration(n) * period / beatsPerPeriod}.patience()
 	}
 	return d
 }
 
 // timing returns how often this session should send heartbeats.
 func (c *conn) timing() timing {
-	t := timing{period: c.server.heartbeat()}
+	t := timingOf(c.server.cfg.Store.View(), c.nodeID, c.server.heartbeat())
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
-	if c.server.slowdown > 1 {
+	if c.server.slowdown > 1 && !t.metered {
 		t.longer = t.interval() * time.Duration(c.server.slowdown)
 	}
 	return t

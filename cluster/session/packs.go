@@ -126,7 +126,9 @@ func (p *packs) evict() {
 }
 
 // compress returns frames as packs, or as they are if they are small.
-func compress(frames [][]byte) (out [][]byte) {
+func compress(frames [][]byte) [][]byte { return compressFrom(packFrom, frames) }
+
+func compressFrom(least int, frames [][]byte) (out [][]byte) {
 	size := 0
 	for _, f := range frames {
 		size += len(f)
@@ -134,7 +136,7 @@ func compress(frames [][]byte) (out [][]byte) {
 	if size == 0 {
 		return nil
 	}
-	if size < packFrom {
+	if size < least {
 		return [][]byte{bytes.Join(frames, nil)}
 	}
 	var b bytes.Buffer

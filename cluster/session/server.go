@@ -18,6 +18,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/link"
 	"shoal/internal/notify"
 )
 
@@ -60,6 +61,10 @@ type Hosts interface {
 	// Lost returns since when a host cannot be reached, zero if it can from another node.
 	// sure is set if several nodes agree.
 	Lost(nodeID string) (since time.Time, sure bool)
+	// Link returns the path to a node. It must be fast.
+	Link(nodeID string) link.Link
+	// Check has a host probed now.
+	Check(nodeID string)
 	// Watch returns a channel that receives when that may have changed, until stop
 	// is called.
 	Watch() (news <-chan struct{}, stop func())

@@ -26,6 +26,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/link"
 )
 
 // drawState returns a random state with few different objects, so that two states
@@ -152,6 +153,8 @@ type allThere struct{}
 func (allThere) Unreachable(string) bool          { return false }
 func (allThere) DaemonDown(string) bool           { return false }
 func (allThere) Lost(string) (time.Time, bool)    { return time.Time{}, false }
+func (allThere) Link(string) link.Link            { return link.Link{} }
+func (allThere) Check(string)                     {}
 func (allThere) Watch() (<-chan struct{}, func()) { return nil, func() {} }
 
 type asNode struct {

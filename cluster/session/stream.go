@@ -7,9 +7,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"time"
+
+	"shoal/internal/link"
 )
 
 // protocol is what nodes ask for in the Upgrade header: the connection itself is then the
@@ -44,6 +47,7 @@ func hijack(w http.ResponseWriter) (*stream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open session: %w", err)
 	}
+	link.NoKeepAlive(conn)
 	// Read past the HTTP server's buffer, which costs each message, and memory for each node.
 	early, _ := rw.Reader.Peek(rw.Reader.Buffered()) // of that size it cannot fail
 	s := &stream{io.MultiReader(bytes.NewReader(slices.Clone(early)), conn), conn}
@@ -67,6 +71,7 @@ type Transport interface {
 func (c *Client) connect(ctx context.Context, transport Transport, base string) (io.ReadWriteCloser, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { link.NoKeepAlive(got.Conn) }})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+PathSession, http.NoBody)
 	if err != nil {
 		return nil, err

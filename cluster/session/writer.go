@@ -20,7 +20,7 @@ func (c *conn) write(ctx context.Context) error {
 	ticker := time.NewTicker(beats.interval())
 	defer ticker.Stop()
 
-	hello := welcome{Heartbeat: beats.period, Interval: beats.longer, Features: api.Features()}
+	hello := welcome{Heartbeat: beats.period, Interval: beats.longer, Metered: beats.metered, Features: api.Features()}
 	hello.Term, hello.Claim = c.server.cfg.Claim()
 	if cl := c.server.cfg.Store.View().Cluster(); cl != nil {
 		hello.ClusterID, hello.DataPathPort, hello.AddrPools = cl.ID, cl.DataPathPort, cl.Pools()
@@ -40,10 +40,26 @@ func (c *conn) write(ctx context.Context) error {
 		if pending {
 			turn = c.server.turns
 		}
+		tick := ticker.C
+		if beats.metered {
+			tick = nil
+		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-ticker.C:
+		case <-c.beat:
+			if c.server.moved(w.sent.at) {
+				select {
+				case c.server.turns <- struct{}{}:
+					pending = false
+					frames, shared, err = w.next()
+				case <-ctx.Done():
+				}
+			}
+			if len(frames)+len(shared) == 0 {
+				shared = [][]byte{leaderBeat}
+			}
+		case <-tick:
 			// What can wait goes with the heartbeat. An idle session, too, reads on: it would
 			// keep every round since the one that it has read.
 			if pending = pending || c.server.moved(w.sent.at); pending {
@@ -62,7 +78,7 @@ func (c *conn) write(ctx context.Context) error {
 		case <-c.asked.ready:
 			shared = c.asked.take()
 		case <-c.woken:
-			pending = true
+			pending = pending || !w.postpone()
 		case turn <- struct{}{}:
 			pending = false
 			frames, shared, err = w.next()
@@ -91,19 +107,22 @@ type writer struct {
 	commits uint64
 	// acknowledged is the generation that the node was last asked to acknowledge.
 	acknowledged uint64
+	// postponed is the round up to which changes wait for a heartbeat; nil if none do.
+	postponed *round
 }
 
 // next returns the frames that bring the node to the latest round, and gives back the turn.
 func (w *writer) next() (frames []leaderFrame, shared [][]byte, err error) {
 	first := w.sent.at == nil
 	frames, shared, index, generation, err := w.compile(&w.sent)
+	w.postponed = nil
 	<-w.server.turns
 	if err != nil || w.sent.at == nil { // the first round wakes this session
 		return nil, nil, err
 	}
 	if r := w.timing(); r != w.beats {
 		w.beats = r
-		frames = append(frames, leaderFrame{Heartbeat: r.period, Interval: r.longer})
+		frames = append(frames, leaderFrame{Heartbeat: r.period, Interval: r.longer, Metered: r.metered})
 	}
 	if len(frames)+len(shared) == 0 && !first {
 		w.acknowledged = generation
@@ -117,6 +136,9 @@ func (w *writer) next() (frames []leaderFrame, shared [][]byte, err error) {
 	if !quiet {
 		w.acknowledged = generation
 		w.progress.sends(w.commits, generation)
+	}
+	if w.beats.metered {
+		return nil, squeeze(shared, frames), nil
 	}
 	return frames, shared, nil
 }

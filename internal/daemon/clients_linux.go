@@ -49,9 +49,10 @@ func earlierClients() []string {
 
 // clients returns the services to report. In a small cluster that is any, which costs nothing
 // there. So the node lacks no task if the cluster was large before, and its subsets remain, or
-// if it becomes large while the node is cut off.
+// if it becomes large while the node is cut off. A metered node always tells: changes of
+// other services can then wait.
 func (m *mesh) clients(ctx context.Context, state *api.NodeState, reached *lb.Reached) []string {
-	if len(state.Peers) < session.ManyNodes {
+	if len(state.Peers) < session.ManyNodes && !state.Node.Metered() {
 		*reached = nil // connections begin unseen
 		return []string{session.AnyService}
 	}

@@ -118,7 +118,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	}
 	in := &intake{plan: plan, state: state, peers: c, renewer: renewer, local: l, muter: muter, heard: heard, took: h.metrics.Apply, log: log}
 	client := session.NewClient(session.ClientConfig{
-		Leader: c.client.LeaderTransport, Moved: c.managers.Moved, Apply: in.apply, Outbox: outbox, Online: l.online, Follow: followedEpoch.Follow, Lost: c.client.LeaderLost, Log: log,
+		Leader: c.client.LeaderTransport, Moved: c.managers.Moved, Apply: in.apply, Outbox: outbox, Online: l.online, Follow: followedEpoch.Follow, Lost: c.client.LeaderLost, Link: c.client.LeaderLink, Log: log,
 		Methods: engine.Methods(), StreamMethods: engine.StreamMethods(),
 	})
 	describe := &describer{id, h.features, h.engine, plan.Credentials, renewer.Changed(), l.net, h.mesh.networkless, l.inUse, l.floating, outbox, log}
@@ -177,7 +177,7 @@ func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState,
 		Peers:     func() []gossip.Peer { return gossip.PeersOf(state(), p.managers.List()) },
 		Admit:     func(nodeID string) bool { return state().Knows(nodeID) }, Logger: log,
 	})
-	conf := cluster.NodeConfig{DataDir: dataDir, Credentials: plan.Credentials, ListenAddr: id.ListenAddr, Start: plan.Start, After: id.Epoch, Logger: log}
+	conf := cluster.NodeConfig{DataDir: dataDir, Credentials: plan.Credentials, ListenAddr: id.ListenAddr, Start: plan.Start, After: id.Epoch, Links: p.hosts.Link, Logger: log}
 	if plan.Role() == swarm.NodeRoleManager {
 		p.store = store.New()
 		conf.Key, conf.Machine, conf.Nodes = plan.KeyStore.DataKey(), p.store, p.store
@@ -188,7 +188,7 @@ func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState,
 		p.store.Connect(timedProposer{p.node.Raft, figures.Commit})
 	}
 	p.client = rpc.NewClient(rpc.ClientConfig{
-		Self: swarm.Peer{NodeID: id.NodeID, Addr: id.AdvertiseAddr}, Cluster: p.node, Managers: p.managers, Hosts: p.hosts, Resolve: conf.Resolve, Reach: p.hosts,
+		Self: swarm.Peer{NodeID: id.NodeID, Addr: id.AdvertiseAddr}, Cluster: p.node, Managers: p.managers, Hosts: p.hosts, Resolve: conf.Resolve, Reach: p.hosts, Links: p.hosts.Link,
 	})
 	return p
 }

@@ -32,7 +32,7 @@ const (
 )
 
 // answerTimeout bounds how long a request with new published ports, or with an image
-// that no registry has, waits for the nodes. Later answers are ignored.
+// that no registry has, waits for nodes in a LAN. Later answers are ignored.
 const answerTimeout = time.Second
 
 // Node answers the leader's requests on a node.
@@ -128,7 +128,7 @@ type Nodes struct {
 
 // askAll returns the answers that arrived in time, by node. It asks all nodes, or only some.
 func askAll[T any](ctx context.Context, n *Nodes, method string, args any, only ...string) map[string]T {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout+n.Sessions.Delay(only...))
 	defer cancel()
 	found, err := n.Sessions.Ask(ctx, method, args, only...)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/session"
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/link"
 )
 
 // rig is a leader with real sessions.
@@ -80,6 +81,8 @@ type reachable struct{}
 
 func (reachable) Unreachable(string) bool          { return false }
 func (reachable) DaemonDown(string) bool           { return false }
+func (reachable) Link(string) link.Link            { return link.Link{} }
+func (reachable) Check(string)                     {}
 func (reachable) Lost(string) (time.Time, bool)    { return time.Time{}, false }
 func (reachable) Watch() (<-chan struct{}, func()) { return nil, func() {} }
 
