@@ -137,6 +137,7 @@ func (l *raftLayer) Accept() (net.Conn, error) {
 		_ = conn.Close()
 		return nil, err
 	}
+	l.port.roundTrips.record(id.NodeID, conn)
 	a := &accepted{conn, l, id}
 	l.streams.add(a)
 	return a, nil
@@ -180,6 +181,7 @@ func (l *raftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net
 	if err != nil {
 		return nil, err
 	}
+	l.port.roundTrips.record(nodeID, conn)
 	d := &dialled{conn, l}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -73,7 +73,7 @@ func NewNode(cfg NodeConfig) *Node {
 		After:           cfg.After,
 		Machine:         cfg.Machine,
 		Transport:       n.Port.RaftTransport(resolve),
-		Links:           cfg.Links,
+		Links:           n.Port.roundTrips.complete(cfg.Links),
 		Logger:          log,
 		SnapshotEntries: cfg.SnapshotEntries,
 	})

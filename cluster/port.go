@@ -60,6 +60,7 @@ type Port struct {
 	listeners    map[string]*protocolListener
 	rejectServer *rejectServer
 	ready        chan struct{}
+	roundTrips   roundTrips
 
 	mu   sync.Mutex
 	addr net.Addr
