@@ -200,7 +200,17 @@ type ImageSource struct {
 	IDs    []string
 	// Registry is set if its engine got the image from a registry or sent it to one.
 	Registry bool `json:",omitempty"`
+	// Far is set if the node that needs the image has a zone, and this one is not in it. After
+	// then names another node of that zone, if one is already getting the image.
+	Far   bool   `json:",omitempty"`
+	After string `json:",omitempty"`
 }
+
+// ZoneLabel is the label of nodes that names their site. Images cross to each zone once.
+const ZoneLabel = "zone"
+
+// Zone returns the value of a node's ZoneLabel.
+func (n *Node) Zone() string { return n.Spec.Labels[ZoneLabel] }
 
 // ImagesOf returns the images that a spec's containers need: their own, and then those that they
 // mount.

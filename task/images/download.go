@@ -119,8 +119,15 @@ func (d *download) connect() error {
 	for wait := retryMin; ; wait = min(2*wait, retryMax) {
 		sources, err := d.f.sources(d.ctx, d.want)
 		var failed []string
-		busy := false
+		busy, busyNear := false, false
 		for _, s := range d.order(sources) {
+			if s.Far && busyNear {
+				break
+			}
+			if s.After != "" {
+				busy, failed = true, append(failed, s.After+": it is getting the image into this zone")
+				break
+			}
 			err := d.open(s)
 			if err == nil {
 				return nil
@@ -129,6 +136,7 @@ func (d *download) connect() error {
 				return d.ctx.Err()
 			}
 			busy = busy || errdefs.IsResourceExhausted(err)
+			busyNear = busyNear || busy && !s.Far
 			failed = append(failed, s.Name+": "+reason(err))
 		}
 		why := "no node that can be reached has it"
@@ -161,21 +169,25 @@ func (d *download) pause(wait time.Duration) error {
 	}
 }
 
-// order returns the nodes that have the image in the order in which to try them: at random,
-// so that they share the work, and the one that has just failed last.
+// order returns the nodes that have the image in the order in which to try them: those of
+// this node's zone first; then at random, so that they share the work, and the one that has just
+// failed last.
 func (d *download) order(sources []api.ImageSource) []api.ImageSource {
 	out := slices.DeleteFunc(slices.Clone(sources), func(s api.ImageSource) bool {
 		return !slices.Contains(s.IDs, d.id) || d.f.isBad(d.id, s.NodeID)
 	})
 	rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
-	slices.SortStableFunc(out, func(a, b api.ImageSource) int {
-		switch d.from.NodeID {
-		case a.NodeID:
-			return 1
-		case b.NodeID:
-			return -1
+	rank := func(s api.ImageSource) (n int) {
+		if s.Far {
+			n += 2
 		}
-		return 0
+		if s.NodeID == d.from.NodeID {
+			n++
+		}
+		return n
+	}
+	slices.SortStableFunc(out, func(a, b api.ImageSource) int {
+		return rank(a) - rank(b)
 	})
 	return out
 }

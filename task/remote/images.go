@@ -131,6 +131,7 @@ func (n *Nodes) ImageSources(ctx context.Context, nodeID, name string, ids []str
 			Registry: len(image.Pulled) > 0 || image.Registry && slices.Contains(ids, image.ID),
 		})
 	}
+	n.zones.mark(v, nodeID, name, ids, sources)
 	return sources, nil
 }
 

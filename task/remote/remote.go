@@ -124,6 +124,7 @@ type Nodes struct {
 
 	images imageAnswers
 	turns  imageTurns
+	zones  zoneTurns
 }
 
 // askAll returns the answers that arrived in time, by node. It asks all nodes, or only some.
