@@ -46,9 +46,10 @@ func (seen builtTags) old(all []Image, now time.Time, grace time.Duration) (out 
 // deployment adds one, and nobody else knows them.
 func (c *Collector) collectBuilt(ctx context.Context, all []Image, now time.Time) {
 	old := c.built.old(all, now, builtGrace)
-	if len(old) == 0 {
+	if len(old) == 0 || c.metered() && now.Sub(c.askedBuilt) < meteredBuiltEvery {
 		return
 	}
+	c.askedBuilt = now
 	asked := make([]api.LocalImage, len(old))
 	for i := range old {
 		asked[i] = old[i].LocalImage

@@ -35,3 +35,18 @@ func TestBuiltImagesGoFromAnEmptyDisk(t *testing.T) {
 		t.Errorf("removed %v", r.removed)
 	}
 }
+
+func TestMeteredNodeAsksOnceADay(t *testing.T) {
+	const name = api.BuildRegistry + "/shop/web:rollback"
+	r := newRig(t)
+	r.state.ImageGC, r.state.Node = 0, &api.Node{}
+	r.state.Node.Spec.Labels = map[string]string{api.MeteredLabel: "true"}
+	r.present, r.needed = []Image{{LocalImage: local("a", name)}}, []string{name}
+	begin := time.Now()
+	for d := time.Duration(0); d < builtGrace+48*time.Hour; d += updateEvery {
+		r.look(t.Context(), begin.Add(d))
+	}
+	if r.asked != 2 {
+		t.Errorf("the leader was asked %d times in two days", r.asked)
+	}
+}

@@ -29,6 +29,9 @@ const (
 	// retryAfter is when it is tried again if there was nothing to remove: the leader is asked
 	// each time.
 	retryAfter = time.Minute
+	// On a metered node, the leader is asked less often: each question costs kilobytes.
+	meteredRetryAfter = time.Hour
+	meteredBuiltEvery = 24 * time.Hour
 	// callTimeout bounds each request to the engine and to the leader.
 	callTimeout = time.Minute
 )
@@ -64,10 +67,11 @@ type Collector struct {
 	// find it for the last time.
 	removing sync.RWMutex
 
-	updated time.Time // when the record was
-	rest    time.Time // until when nothing is tried
-	tried   int       // with which mark
-	built   builtTags
+	updated    time.Time // when the record was
+	rest       time.Time // until when nothing is tried
+	tried      int       // with which mark
+	built      builtTags
+	askedBuilt time.Time // when the leader was last asked about these
 
 	mu    sync.Mutex
 	stuck string
@@ -100,6 +104,11 @@ func (c *Collector) Run(ctx context.Context) error {
 		c.look(ctx, time.Now())
 	}
 	return nil
+}
+
+func (c *Collector) metered() bool {
+	s := c.cfg.State()
+	return s != nil && s.Node.Metered()
 }
 
 // look removes images if the disk is too full.
@@ -136,6 +145,9 @@ func (c *Collector) look(ctx context.Context, now time.Time) {
 		why = "" // there was something; the next round says whether that was all
 	} else {
 		c.rest = now.Add(retryAfter)
+		if c.metered() {
+			c.rest = now.Add(meteredRetryAfter)
+		}
 	}
 	c.setStuck(why)
 }
