@@ -47,6 +47,7 @@ var parts = []struct {
 	{"service/quota", nil, "it is pure: limits and figures go in, a reason comes out"},
 	{"cluster/session", []string{"cluster/store"}, "it exchanges states with nodes, and does not depend on how they are decided"},
 	{"cluster/rpc", []string{"cluster"}, "it transports requests, and does not depend on their content"},
+	{"cluster/nodenet", []string{"cluster", "network/underlay"}, "it tells the device its peers, and does not depend on tasks and their networks"},
 	{"cluster/membership", []string{"cluster", "internal/control", "network/netkit"}, "membership does not depend on tasks and networks"},
 	{"internal/httpapi", []string{"cluster/clusterapi", "cluster/store", "lb/routeapi", "network/networkapi", "service/admission", "service/buildapi", "service/fileapi", "service/gitapi", "service/hookapi", "service/releaseapi", "service/serviceapi", "service/volumeapi", "internal/access", "internal/alert", "internal/audit", "internal/control", "internal/doctor", "internal/events", "internal/idtoken", "internal/build", engine}, "the API changes objects only through their operations"},
 	{"lb/route", []string{"internal/nearest"}, "it is pure: labels go in, a table comes out"},

@@ -18,7 +18,7 @@ func (s *invocation) systemCommands() []command.Spec {
 		Name: "dial-stdio", Usage: "Carry the API over standard input and output, for clients that come by ssh", Arity: command.None,
 		Flags: flags.Set{}, Run: dialStdio,
 	}, {
-		Name: "wireguard", Args: "DEVICE", Usage: "Serve the device of encrypted networks, for the daemon, where the kernel has no WireGuard", Arity: command.One,
+		Name: "wireguard", Args: "DEVICE", Usage: "Serve a WireGuard device for the daemon: that between the nodes, or that of encrypted networks", Arity: command.One,
 		Flags: flags.Set{}, Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.WireGuard == nil {
 				return errors.New("there is no WireGuard to serve here")

@@ -64,10 +64,15 @@ func dialTLS(ctx context.Context, addr string, config *tls.Config) (*tls.Conn, e
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
+	return clientTLS(ctx, conn, addr, config)
+}
+
+// clientTLS completes the handshake with the node at addr, or closes the connection.
+func clientTLS(ctx context.Context, conn net.Conn, addr string, config *tls.Config) (*tls.Conn, error) {
 	t := tls.Client(watch(conn), config)
 	if err := t.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("connect to %s: %w", addr, err)
+		return nil, fmt.Errorf("connect to %s: %w", addr, explainHandshake(err, time.Now()))
 	}
 	if !slices.Contains(config.NextProtos, t.ConnectionState().NegotiatedProtocol) {
 		_ = conn.Close()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -25,6 +26,11 @@ const (
 	// ProtocolUpgrade is HTTP for nodes whose request turns its connection into a
 	// stream, which HTTP/2 does not allow.
 	ProtocolUpgrade = "http/1.1"
+	// ProtocolForward and ProtocolCarry are offered only in a cluster with a WireGuard network; see
+	// package nodenet. The first is open to peers without a certificate, and leads to a manager's port.
+	// The second carries the network's packets where UDP is blocked.
+	ProtocolForward = "shoal-forward"
+	ProtocolCarry   = "shoal-carry"
 )
 
 // DefaultListenAddr is the same as Swarm's.
@@ -50,7 +56,7 @@ type PortConfig struct {
 type Admit func(id ca.Identity, protocol string) error
 
 // Port is the one TCP port between nodes: mutual TLS 1.3, then raft, HTTP or gossip. Only
-// HTTP/2 is open to a peer without a certificate, because a node gets its first one that
+// HTTP/2 and ProtocolForward are open to a peer without a certificate, because a node gets its first one that
 // way; see PeerIdentity in package ca.
 type Port struct {
 	cfg          PortConfig
@@ -61,6 +67,7 @@ type Port struct {
 	rejectServer *rejectServer
 	ready        chan struct{}
 	roundTrips   roundTrips
+	underlay     atomic.Bool // see OfferUnderlay
 
 	mu   sync.Mutex
 	addr net.Addr
@@ -84,7 +91,7 @@ func NewPort(cfg PortConfig) *Port {
 		open:      map[net.Conn]struct{}{},
 		listeners: map[string]*protocolListener{},
 	}
-	for _, name := range []string{ProtocolRaft, ProtocolHTTP, ProtocolGossip} {
+	for _, name := range []string{ProtocolRaft, ProtocolHTTP, ProtocolGossip, ProtocolForward, ProtocolCarry} {
 		p.listeners[name] = newProtocolListener(p)
 	}
 	p.listeners[ProtocolUpgrade] = p.listeners[ProtocolHTTP]
@@ -95,6 +102,9 @@ func NewPort(cfg PortConfig) *Port {
 // Listener returns the listener for one protocol. Its connections are unwrapped
 // *tls.Conn after the handshake, as net/http needs them for h2.
 func (p *Port) Listener(protocol string) net.Listener { return p.listeners[protocol] }
+
+// OfferUnderlay makes the port accept ProtocolForward and ProtocolCarry from now on.
+func (p *Port) OfferUnderlay() { p.underlay.Store(true) }
 
 // Ready is closed once the port listens.
 func (p *Port) Ready() <-chan struct{} { return p.ready }
@@ -125,7 +135,8 @@ func (p *Port) Run(ctx context.Context) error {
 	refusing.Go(p.rejectServer.run)
 
 	var handshakes sync.WaitGroup
-	tlsConfig := p.cfg.Credentials.ServerConfig(ProtocolRaft, ProtocolUpgrade, ProtocolHTTP, ProtocolGossip)
+	usual := p.cfg.Credentials.ServerConfig(ProtocolRaft, ProtocolUpgrade, ProtocolHTTP, ProtocolGossip)
+	all := p.cfg.Credentials.ServerConfig(ProtocolRaft, ProtocolUpgrade, ProtocolHTTP, ProtocolGossip, ProtocolForward, ProtocolCarry)
 	for {
 		p.turns.room()
 		time.Sleep(p.unauth.Youth(silentTime))
@@ -143,6 +154,10 @@ func (p *Port) Run(ctx context.Context) error {
 			continue
 		}
 		place := p.unauth.Add(conn.RemoteAddr(), func() { reset(conn) })
+		tlsConfig := usual
+		if p.underlay.Load() {
+			tlsConfig = all
+		}
 		handshakes.Go(func() { p.handshake(ctx, conn, place, tlsConfig) })
 	}
 
@@ -194,7 +209,7 @@ func (p *Port) admit(conn *tls.Conn, under *limitedConn, place connlimit.Place) 
 	}
 	id, err := ca.PeerIdentity(&cs)
 	switch {
-	case errors.Is(err, ca.ErrNoCertificate) && cs.NegotiatedProtocol == ProtocolHTTP:
+	case errors.Is(err, ca.ErrNoCertificate) && (cs.NegotiatedProtocol == ProtocolHTTP || cs.NegotiatedProtocol == ProtocolForward):
 		// Still unauthenticated: it counts towards the limits until it closes, and
 		// has a short lifetime.
 		under.expire(unauthLifetime)

@@ -41,6 +41,9 @@ func TakenSubnets(v *store.View) []TakenSubnet {
 }
 
 func networkSubnets(v *store.View) (all []TakenSubnet) {
+	if c := v.Cluster(); c != nil && c.Underlay.On() {
+		all = append(all, TakenSubnet{c.Underlay.Pool, "the WireGuard network between the nodes"})
+	}
 	for n := range v.Networks.All() {
 		for _, s := range n.Subnets {
 			all = append(all, TakenSubnet{s.Prefix, "network " + n.Spec.Name})
@@ -80,6 +83,9 @@ func anotherSubnet(v *store.View, grounds []netip.Prefix, have uint64, reserved 
 		}
 		if a, err := netip.ParseAddr(n.DataPath); err == nil {
 			used = append(used, netip.PrefixFrom(a, a.BitLen()))
+		}
+		for _, e := range n.Underlay.Endpoints {
+			used = append(used, netip.PrefixFrom(e.Addr(), e.Addr().BitLen()))
 		}
 	}
 	inUse := api.Avoidable(rangesInUse(v), grounds)

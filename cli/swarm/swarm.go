@@ -49,7 +49,7 @@ func joinFlags() flags.Set {
 }
 
 func initFlags() flags.Set {
-	return append(memberFlags(),
+	return append(append(memberFlags(), wireGuardFlags()...),
 		flags.Bool("autolock", "", "Enable manager autolocking (requiring an unlock key to start a stopped manager)"),
 		flags.Duration("cert-expiry", "Validity period for node certificates (ns|us|ms|s|m|h)").WithDefault("2160h0m0s"),
 		flags.Var("data-path-port", "", "uint32", "Port number to use for data path traffic (1024 - 49151). If no value is set or is set to 0, the default port (4789) is used.", port),
@@ -121,14 +121,14 @@ func runInit(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if err := cli.EnsureDaemon(ctx); err != nil {
-		return err
-	}
-	api, err := cli.API()
+	network, err := wireGuard(in.Set)
 	if err != nil {
 		return err
 	}
-	id, err := api.SwarmInit(ctx, request)
+	if err := cli.EnsureDaemon(ctx); err != nil {
+		return err
+	}
+	id, err := initSwarm(ctx, cli, request, network)
 	if err != nil {
 		return suggestAddress(err)
 	}
@@ -137,6 +137,11 @@ func runInit(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	fmt.Fprint(cli.Out, "To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n")
+	if network != nil {
+		if err := explainWireGuard(ctx, cli, id); err != nil {
+			return err
+		}
+	}
 	if !request.AutoLockManagers {
 		return nil
 	}
@@ -287,11 +292,15 @@ func printJoinCommand(ctx context.Context, cli *command.CLI, nodeID string, work
 	if cluster.JoinTokens.Worker == "" {
 		return errNoJoinTokens
 	}
+	addr, err := joinAddress(ctx, cli, node)
+	if err != nil {
+		return err
+	}
 	if worker {
-		fmt.Fprintf(cli.Out, "To add a worker to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", cluster.JoinTokens.Worker, node.ManagerStatus.Addr)
+		fmt.Fprintf(cli.Out, "To add a worker to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", cluster.JoinTokens.Worker, addr)
 	}
 	if manager {
-		fmt.Fprintf(cli.Out, "To add a manager to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", cluster.JoinTokens.Manager, node.ManagerStatus.Addr)
+		fmt.Fprintf(cli.Out, "To add a manager to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", cluster.JoinTokens.Manager, addr)
 	}
 	return nil
 }

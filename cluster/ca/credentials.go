@@ -3,6 +3,7 @@ package ca
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -219,15 +220,32 @@ func (m *material) strangerConfig(protocol string, expect Peer) *tls.Config {
 // The node sends no data until the server has presented the root that the token
 // pins, and a manager's certificate signed by it.
 func JoinConfig(protocol string, token Token) *tls.Config {
+	return pinnedConfig(protocol, func(cs tls.ConnectionState) error {
+		_, err := PinnedRoot(&cs, token)
+		return err
+	})
+}
+
+// AnyNodeConfig is JoinConfig for a server that may be a worker, which must not get the token.
+func AnyNodeConfig(protocol string, token Token) *tls.Config {
+	return pinnedConfig(protocol, func(cs tls.ConnectionState) error {
+		if _, err := PinnedRoot(&cs, token); !errors.Is(err, ErrNotManager) {
+			return err
+		}
+		return nil
+	})
+}
+
+// ErrNotManager means that a server is a node of the token's cluster, but a worker.
+var ErrNotManager = errors.New("is not a manager; join through a manager")
+
+func pinnedConfig(protocol string, verify func(tls.ConnectionState) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		NextProtos:                  []string{protocol},
 		DynamicRecordSizingDisabled: true,
 		InsecureSkipVerify:          true, // replaced by VerifyConnection
-		VerifyConnection: func(cs tls.ConnectionState) error {
-			_, err := PinnedRoot(&cs, token)
-			return err
-		},
+		VerifyConnection:            verify,
 	}
 }
 
@@ -252,9 +270,13 @@ func PinnedRoot(cs *tls.ConnectionState, token Token) (*x509.Certificate, error)
 			return nil, err
 		}
 		if id.Role != RoleManager {
-			return nil, fmt.Errorf("node %s is not a manager; join through a manager: %w", id.NodeID, errdefs.ErrFailedPrecondition)
+			return nil, fmt.Errorf("node %s %w: %w", id.NodeID, ErrNotManager, errdefs.ErrFailedPrecondition)
 		}
 		return root, nil
+	}
+	if _, err := CertificateIdentity(cs.PeerCertificates[0]); err != nil {
+		return nil, fmt.Errorf("what answers there is no node of a swarm, its certificate is for %q: check address and port; in a network with a login page (captive portal), log in first: %w",
+			cs.PeerCertificates[0].Subject.CommonName, errdefs.ErrPermissionDenied)
 	}
 	return nil, fmt.Errorf(`remote CA does not match fingerprint: join token is for another cluster, or from before this cluster's root certificate was rotated: get the current one with "shoal swarm join-token" on a manager: %w`, errdefs.ErrPermissionDenied)
 }

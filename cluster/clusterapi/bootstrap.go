@@ -36,10 +36,12 @@ type BootstrapConfig struct {
 	JoinTokens  swarm.JoinTokens
 	UnlockKey   string // used if the managers are to be locked
 	Description swarm.NodeDescription
-	Addr        string      // host:port of the node's TLS port
-	DataPath    string      // address that tunnels to it end at
-	Ranges      []api.Range // addresses that the node uses for something else
-	IPv6        bool        // containers can have IPv6 addresses
+	Addr        string           // host:port of the node's TLS port
+	DataPath    string           // address that tunnels to it end at
+	Ranges      []api.Range      // addresses that the node uses for something else
+	IPv6        bool             // containers can have IPv6 addresses
+	Underlay    api.Underlay     // as NewUnderlay returns it
+	Endpoints   []netip.AddrPort // the node's outer addresses, if there is an Underlay
 }
 
 // InitialObjects are the first objects of a new cluster.
@@ -79,6 +81,13 @@ func Bootstrap(f BootstrapConfig) (*InitialObjects, error) {
 	if err := normalizeAvailability(&availability); err != nil {
 		return nil, err
 	}
+	var place api.NodeUnderlay
+	if f.Underlay.On() {
+		if err := checkUnderlay(f.Underlay, pools, port); err != nil {
+			return nil, err
+		}
+		place = api.NodeUnderlay{Addr: FirstUnderlayAddr(f.Underlay), Endpoints: f.Underlay.UsableEndpoints(f.Endpoints)}
+	}
 	return &InitialObjects{
 		Cluster: &api.Cluster{
 			Meta:            api.Meta{ID: f.ClusterID},
@@ -89,6 +98,8 @@ func Bootstrap(f BootstrapConfig) (*InitialObjects, error) {
 			SubnetSize:      uint32(subnet.Bits()),
 			IPv6Pool:        pool6,
 			DataPathPort:    port,
+			Underlay:        f.Underlay,
+			LastNodeAddr:    place.Addr,
 			TraefikLabels:   true,
 			VolumeHomes:     true,
 			AuditLog:        true,
@@ -107,6 +118,7 @@ func Bootstrap(f BootstrapConfig) (*InitialObjects, error) {
 			Status:      swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: hostOf(f.Addr)},
 			Addr:        f.Addr,
 			DataPath:    f.DataPath,
+			Underlay:    place,
 			Ranges:      f.Ranges,
 			Features:    f.features(),
 			Keys:        []string{f.Key},

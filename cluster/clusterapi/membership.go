@@ -25,6 +25,7 @@ type JoinRequest struct {
 	Availability swarm.NodeAvailability
 	Description  swarm.NodeDescription
 	Features     []api.Feature `json:",omitempty"` // none: its release is an earlier one
+	Underlay     *UnderlayJoin `json:",omitempty"`
 }
 
 // NodeCredentials are what a new node needs to take part in the cluster.
@@ -36,7 +37,8 @@ type NodeCredentials struct {
 	Roots        []byte // PEM: the roots to trust
 	DataPathPort uint32
 	Managers     []swarm.Peer
-	Lock         api.Lock // only for managers
+	Lock         api.Lock           // only for managers
+	Underlay     *UnderlayAdmission `json:",omitempty"`
 }
 
 // Admit adds a node to the cluster, in the role that its token is for.
@@ -64,7 +66,13 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 			return err
 		}
 		tx.Check(cl) // a token rotated in the meantime must not be accepted
-		if err := checkTunnels(&tx.View, a.DataPath); err != nil {
+		if !cl.Underlay.On() {
+			err = checkTunnels(&tx.View, a.DataPath)
+		} else if a.Underlay == nil {
+			out, err = offerUnderlay(cl, a)
+			return err
+		}
+		if err != nil {
 			return err
 		}
 		if role == swarm.NodeRoleManager {
@@ -75,7 +83,7 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 		if out, err = admission(c, tx, cl, a.Request, nodeID, role); err != nil {
 			return err
 		}
-		return tx.Put(&api.Node{
+		n := &api.Node{
 			Meta:        api.Meta{ID: nodeID},
 			Spec:        swarm.NodeSpec{Annotations: swarm.Annotations{Labels: labels}, Role: role, Availability: a.Availability},
 			Role:        role,
@@ -85,7 +93,13 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 			DataPath:    a.DataPath,
 			Keys:        []string{key},
 			Features:    a.Features,
-		})
+		}
+		if cl.Underlay.On() {
+			if err := admitToUnderlay(tx, n, a.Underlay, out); err != nil {
+				return err
+			}
+		}
+		return tx.Put(n)
 	})
 	if err != nil {
 		return nil, err
@@ -166,7 +180,7 @@ func LeaveNode(ctx context.Context, c *control.Control, nodeID string) error {
 		n.SetStatus(swarm.NodeStatus{State: swarm.NodeStateDown, Message: control.NodeLeft, Addr: n.Status.Addr}, time.Now())
 		n.Spec.Role, n.Role = swarm.NodeRoleWorker, swarm.NodeRoleWorker
 		n.Keys = nil // the node deletes them and will not return
-		n.SetWireGuard(api.WireGuard{}, time.Now())
+		n.SetWireGuard(keysAfterLeave(n), time.Now())
 		for _, g := range slices.Collect(tx.ContainerAttachments.By(store.ByNode, nodeID)) {
 			if err := tx.Delete(api.KindContainerAttachment, g.ID); err != nil {
 				return err

@@ -196,7 +196,7 @@ func dockerNode(c *control.Control, n *api.Node) swarm.Node {
 		out.Spec.Labels = map[string]string{}
 	}
 	if n.Role == swarm.NodeRoleManager {
-		out.ManagerStatus = &swarm.ManagerStatus{Addr: n.Addr, Reachability: swarm.ReachabilityUnknown}
+		out.ManagerStatus = &swarm.ManagerStatus{Addr: n.OuterAddr(), Reachability: swarm.ReachabilityUnknown}
 		if c.Members != nil {
 			out.ManagerStatus.Leader = c.Members.Leader() == n.ID
 			out.ManagerStatus.Reachability = swarm.ReachabilityUnreachable

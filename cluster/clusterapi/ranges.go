@@ -92,5 +92,8 @@ func (f BootstrapConfig) inUse(ranges []api.Range) (all []netip.Prefix) {
 			all = append(all, netip.PrefixFrom(a, a.BitLen()))
 		}
 	}
+	for _, e := range f.Endpoints {
+		all = append(all, netip.PrefixFrom(e.Addr(), e.Addr().BitLen()))
+	}
 	return all
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+
+	"shoal/network/netkit"
 )
 
 // defaultPort is the port for everything except the tunnels.
@@ -49,7 +51,7 @@ func systemAddresses() ([]local, error) {
 // forContainers reports whether an interface was created by a container engine or
 // by shoal.
 func forContainers(name string) bool {
-	for _, p := range []string{"docker", "br-", "veth", "shl"} {
+	for _, p := range []string{"docker", "br-", "veth", "shl", netkit.Underlay} {
 		if strings.HasPrefix(name, p) {
 			return true
 		}

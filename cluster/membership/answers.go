@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"io"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/ca"
 	"shoal/cluster/clusterapi"
+	"shoal/cluster/nodenet"
 	"shoal/cluster/rpc"
 )
 
@@ -39,8 +41,12 @@ func (m *Manager) AnswerJoin(r *http.Request) (any, error) {
 	if host, _, err := net.SplitHostPort(a.Addr); err != nil || net.ParseIP(host) == nil {
 		return nil, invalid("address %q of the new node is not host:port", a.Addr)
 	}
+	if a.Underlay != nil {
+		m.admitting.Lock()
+		defer m.admitting.Unlock()
+	}
 	adm, err := clusterapi.Admit(r.Context(), m.cfg.Control, a)
-	if err == nil {
+	if err == nil && adm.NodeID != "" {
 		m.cfg.Log.Info("node joined", zap.String("node", adm.NodeID), zap.String("role", string(adm.Role)), zap.String("addr", a.Addr))
 	}
 	return adm, err
@@ -127,21 +133,35 @@ func Renew(ctx context.Context, c *rpc.Client, request []byte) (ca.Bundle, error
 // RenewExpired requests a new certificate from the leader with a proof of the
 // current key. The proof is bound to one connection, so it connects first.
 func RenewExpired(ctx context.Context, c *rpc.Client, port *cluster.Port, creds *ca.Credentials, request []byte) (ca.Bundle, error) {
-	var adm clusterapi.NodeCredentials
+	var bundle ca.Bundle
 	err := c.EachManager(ctx, func(p swarm.Peer) error {
 		conn, err := port.DialExpired(ctx, p.Addr, ca.Peer{NodeID: p.NodeID, Role: ca.RoleManager})
 		if err != nil {
 			return err
 		}
 		defer conn.Close()
-		cs := conn.ConnectionState()
-		proof, err := creds.Prove(&cs, request)
-		if err != nil {
-			return err
-		}
-		t := rpc.Over(conn) // the connection that the proof is bound to
-		defer t.CloseIdleConnections()
-		return rpc.Ask(ctx, t, http.MethodPost, "https://"+p.Addr+PathExpired, proof, &adm)
+		bundle, err = prove(ctx, conn, creds, request)
+		return err
 	})
+	return bundle, err
+}
+
+// RenewExpiredOutside is RenewExpired for a node whose WireGuard network may not work either: it has been away
+// for long.
+func RenewExpiredOutside(ctx context.Context, o *nodenet.Outside, request []byte) (ca.Bundle, error) {
+	return nodenet.AskLeader(ctx, o, nil, o.Credentials.NoCertConfig, func(ctx context.Context, conn *tls.Conn) (ca.Bundle, error) {
+		return prove(ctx, conn, o.Credentials, request)
+	})
+}
+
+func prove(ctx context.Context, conn *tls.Conn, creds *ca.Credentials, request []byte) (ca.Bundle, error) {
+	proof, err := creds.Prove(new(conn.ConnectionState()), request)
+	if err != nil {
+		return ca.Bundle{}, err
+	}
+	t := rpc.Over(conn) // the connection that the proof is bound to
+	defer t.CloseIdleConnections()
+	var adm clusterapi.NodeCredentials
+	err = rpc.Ask(ctx, t, http.MethodPost, "https://"+conn.RemoteAddr().String()+PathExpired, proof, &adm)
 	return ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert}, err
 }

@@ -21,11 +21,13 @@ type FollowedEpoch struct {
 	record      *Record
 	credentials *ca.Credentials // nil in some tests: then there are no claims
 	log         *zap.Logger
+	// Elsewhere, if set, receives the outer addresses of a manager that the WireGuard network does not reach.
+	Elsewhere func([]netip.AddrPort)
 }
 
 // FollowedEpoch returns what decides whom the node follows.
 func (p *Plan) FollowedEpoch(log *zap.Logger) FollowedEpoch {
-	return FollowedEpoch{p.Record, p.Credentials, log}
+	return FollowedEpoch{record: p.Record, credentials: p.Credentials, log: log}
 }
 
 // Follow implements session.ClientConfig.
@@ -94,6 +96,8 @@ const PathEpoch = "/shoal/epoch"
 type epochMessage struct {
 	Addr  string `json:",omitempty"` // host:port of the manager, which leads
 	Claim []byte `json:",omitempty"`
+	// Endpoints are the outer addresses of a manager in a WireGuard network that nodes have not found yet.
+	Endpoints []netip.AddrPort `json:",omitempty"`
 }
 
 // AnswerEpoch learns of a manager that has replaced others, and tells one that was replaced.
@@ -110,7 +114,11 @@ func (a FollowedEpoch) AnswerEpoch(known *rpc.Managers) func(r *http.Request) (a
 			return nil, invalid("unreadable epoch of manager %s", id.NodeID)
 		}
 		addr, err := netip.ParseAddrPort(g.Addr)
-		if err == nil && id.Role == ca.RoleManager && len(g.Claim) > 0 && reaches(r.Context(), addr) {
+		if len(g.Endpoints) > 0 { // the address inside may still lead to the manager that this one replaces
+			if id.Role == ca.RoleManager && a.Elsewhere != nil {
+				a.Elsewhere(g.Endpoints)
+			}
+		} else if err == nil && id.Role == ca.RoleManager && len(g.Claim) > 0 && reaches(r.Context(), addr) {
 			by, e := a.Receive(g.Claim)
 			highest, _ := a.record.followedEpoch()
 			if by.NodeID == id.NodeID && !e.ReplacedBy(highest) {

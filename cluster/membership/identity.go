@@ -33,6 +33,7 @@ type Identity struct {
 	DataPathAddr  string // where tunnels to this node end
 	DataPathPort  uint32
 	On            interfaces // the interfaces that had these addresses last: see moved
+	Underlay      Underlay   `json:",omitzero"`
 	// Managers are the last known managers. A worker finds them with it after a
 	// restart.
 	Managers []swarm.Peer
@@ -58,9 +59,15 @@ const identityFile = "node.json"
 // format and leaves it unchanged. In format 1, the raft log was a bbolt file.
 const dataFormat = 2
 
+// underlayFormat is that of a node in a WireGuard network, which earlier releases would not bring up.
+const underlayFormat = 3
+
 // format returns the format of a node's data directory. That of a worker has no raft log, so
 // earlier releases can use it.
 func (id Identity) format(dir string) int {
+	if id.Underlay.On() {
+		return underlayFormat
+	}
 	if _, err := os.Lstat(cluster.RaftDir(dir)); err != nil && !id.Joining {
 		return 1
 	}
@@ -78,9 +85,9 @@ func loadIdentity(dir string) (id Identity, ok bool, err error) {
 		return Identity{}, false, err
 	}
 	err = json.Unmarshal(raw, &id)
-	if err == nil && id.Format > dataFormat {
+	if err == nil && id.Format > underlayFormat {
 		return Identity{}, false, fmt.Errorf("%s has format %d, this release reads formats up to %d: run the release that wrote it, or a later one; nothing was changed: %w",
-			dir, id.Format, dataFormat, errdefs.ErrFailedPrecondition)
+			dir, id.Format, underlayFormat, errdefs.ErrFailedPrecondition)
 	}
 	if err != nil || !id.complete() {
 		return Identity{}, false, fmt.Errorf("%s is damaged: move %s away and initialize or join again, or restore a backup (shoal backup restore)", path, dir)

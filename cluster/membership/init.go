@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -14,13 +15,14 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/clusterapi"
 	"shoal/cluster/gossip"
+	"shoal/cluster/nodenet"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
 	"shoal/internal/api"
 )
 
 // init creates a cluster with this node as its first manager.
-func (l *nodeLoop) init(ctx context.Context, req swarm.InitRequest) (string, error) {
+func (l *nodeLoop) init(ctx context.Context, req api.InitRequest) (string, error) {
 	if r, _ := l.Current(); r != nil {
 		if req.ForceNewCluster {
 			return l.forceNewCluster(ctx, req)
@@ -31,11 +33,7 @@ func (l *nodeLoop) init(ctx context.Context, req swarm.InitRequest) (string, err
 	if err != nil {
 		return "", err
 	}
-	system, err := systemAddresses()
-	if err != nil {
-		return "", err
-	}
-	id, err := addresses(req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr, system)
+	id, err := l.initAddresses(ctx, req)
 	if err != nil {
 		return "", err
 	}
@@ -47,11 +45,11 @@ func (l *nodeLoop) init(ctx context.Context, req swarm.InitRequest) (string, err
 		return "", err
 	}
 	id.NodeID, id.ClusterID = api.NewID(), api.NewID()
-	first, bundle, err := l.newCluster(req, &id, desc, ranges)
+	first, bundle, err := l.newCluster(req.InitRequest, &id, desc, ranges)
 	if err != nil {
 		return "", err
 	}
-	r, err := l.create(id, bundle, first.Cluster.Lock, cluster.Bootstrap)
+	r, err := l.create(id, bundle, first.Cluster.Lock, cluster.Bootstrap, nil)
 	if err != nil {
 		return "", err
 	}
@@ -80,6 +78,12 @@ func (l *nodeLoop) newCluster(req swarm.InitRequest, id *Identity, desc swarm.No
 	if err != nil {
 		return nil, ca.Bundle{}, err
 	}
+	var endpoints []netip.AddrPort
+	if id.Underlay.On() {
+		if endpoints, err = id.Endpoints(); err != nil {
+			return nil, ca.Bundle{}, err
+		}
+	}
 	token := func() string { return ca.Token{Digest: ca.Digest(root.Cert), Secret: ca.NewSecret()}.String() }
 	first, err := clusterapi.Bootstrap(clusterapi.BootstrapConfig{
 		Request: req, ClusterID: id.ClusterID, NodeID: id.NodeID, IngressID: api.NewID(),
@@ -87,6 +91,7 @@ func (l *nodeLoop) newCluster(req swarm.InitRequest, id *Identity, desc swarm.No
 		JoinTokens:  swarm.JoinTokens{Worker: token(), Manager: token()},
 		UnlockKey:   seal.NewUnlockKey().String(),
 		Description: desc, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr, Ranges: ranges, IPv6: slices.Contains(l.machine.Features, api.FeatureIPv6),
+		Underlay: id.Underlay.Underlay, Endpoints: endpoints,
 	})
 	if err != nil {
 		return nil, ca.Bundle{}, err
@@ -111,7 +116,7 @@ func initialRoot(c swarm.CAConfig, clusterID string, now time.Time) (*ca.Root, e
 
 // create writes the new node's files and starts it. The identity is written last:
 // without it the other files are leftovers that the next init replaces.
-func (l *nodeLoop) create(id Identity, bundle ca.Bundle, lock api.Lock, start cluster.Start) (*Running, error) {
+func (l *nodeLoop) create(id Identity, bundle ca.Bundle, lock api.Lock, start cluster.Start, network *joinedNetwork) (*Running, error) {
 	if err := l.wipe(); err != nil {
 		return nil, err
 	}
@@ -119,7 +124,12 @@ func (l *nodeLoop) create(id Identity, bundle ca.Bundle, lock api.Lock, start cl
 	if err != nil {
 		return nil, err
 	}
-	plan.Start = start
+	if network != nil {
+		if err := nodenet.Create(l.dir, network.key, network.Saved); err != nil {
+			return nil, err
+		}
+	}
+	plan.Start, plan.New = start, true
 	return l.startAs(id, plan)
 }
 

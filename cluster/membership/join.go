@@ -2,20 +2,19 @@ package membership
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
 	"shoal/cluster/clusterapi"
-	"shoal/cluster/rpc"
+	"shoal/cluster/nodenet"
 	"shoal/internal/api"
 )
 
@@ -49,17 +48,22 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 	if err != nil {
 		return err
 	}
-	adm, err := apply(ctx, req.RemoteAddrs, token, clusterapi.JoinRequest{
+	a := clusterapi.JoinRequest{
 		Token: req.JoinToken, Request: csr, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr,
 		Availability: req.Availability, Description: desc, Features: api.Features(),
-	})
+	}
+	adm, by, err := apply(ctx, req.RemoteAddrs, token, a)
+	var network *joinedNetwork
+	if err == nil && adm.Underlay != nil {
+		id, adm, network, err = l.joinUnderlay(ctx, req, token, a, adm.Underlay.Underlay, by)
+	}
 	if err != nil {
 		return err
 	}
 	id.NodeID, id.ClusterID, id.DataPathPort, id.Managers = adm.NodeID, adm.ClusterID, adm.DataPathPort, adm.Managers
 	id.Joining = adm.Role == swarm.NodeRoleManager
 	bundle := ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: key}
-	r, err := l.create(id, bundle, adm.Lock, cluster.Join)
+	r, err := l.create(id, bundle, adm.Lock, cluster.Join, network)
 	if err != nil {
 		return errors.Join(err, l.stopAndClean())
 	}
@@ -116,52 +120,58 @@ func TokenRole(ctx context.Context, addr, text string) (role swarm.NodeRole, err
 	if err != nil {
 		return "", err
 	}
-	err = askWithToken(ctx, []string{withPort(addr)}, token, PathToken, text, &role)
+	_, err = askWithToken(ctx, []string{withPort(addr)}, token, PathToken, text, &role)
 	return role, err
 }
 
 // apply sends the join request to the managers.
-func apply(ctx context.Context, remotes []string, token ca.Token, a clusterapi.JoinRequest) (*clusterapi.NodeCredentials, error) {
+func apply(ctx context.Context, remotes []string, token ca.Token, a clusterapi.JoinRequest) (*clusterapi.NodeCredentials, way, error) {
 	var adm clusterapi.NodeCredentials
-	err := askWithToken(ctx, remotes, token, PathJoin, a, &adm)
-	if err == nil {
-		return &adm, nil
-	}
-	if errdefs.IsPermissionDenied(err) || errdefs.IsInvalidArgument(err) || errdefs.IsUnauthorized(err) {
-		return nil, err
-	}
-	return nil, fmt.Errorf("no manager let this node in: %w: %w", err, errdefs.ErrUnavailable)
+	by, err := askWithToken(ctx, remotes, token, PathJoin, a, &adm)
+	return &adm, by, notAdmitted(err)
 }
 
-// askWithToken sends a request to the managers in turn, until one answers. If one that does not lead names the leader, that
-// is next.
-func askWithToken(ctx context.Context, remotes []string, token ca.Token, path string, request, answer any) error {
+// notAdmitted returns the error for the user if a request to join has failed.
+func notAdmitted(err error) error {
+	if err == nil || errdefs.IsPermissionDenied(err) || errdefs.IsInvalidArgument(err) || errdefs.IsUnauthorized(err) {
+		return err
+	}
+	return fmt.Errorf("no manager let this node in: %w: %w", err, errdefs.ErrUnavailable)
+}
+
+// joinedNetwork is what a new node knows of its WireGuard network.
+type joinedNetwork struct {
+	key wgtypes.Key
+	nodenet.Saved
+}
+
+// joinUnderlay repeats a request to which the leader has answered that the cluster has a WireGuard network.
+func (l *nodeLoop) joinUnderlay(ctx context.Context, req swarm.JoinRequest, token ca.Token, a clusterapi.JoinRequest, u api.Underlay, by way) (Identity, *clusterapi.NodeCredentials, *joinedNetwork, error) {
+	id, err := l.prepareUnderlay(ctx, u, req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr)
+	if err != nil {
+		return id, nil, nil, err
+	}
+	key, err := wgtypes.GeneratePrivateKey()
+	if err != nil {
+		return id, nil, nil, err
+	}
+	a.Underlay = &clusterapi.UnderlayJoin{Port: id.Port(), Through: by.via.NodeID}
+	a.Underlay.Key = key.PublicKey().String()
+	if a.Underlay.Endpoints, err = id.Endpoints(); err != nil {
+		return id, nil, nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	var errs []error
-	asked := map[string]bool{}
-	for len(remotes) > 0 {
-		addr := remotes[0]
-		remotes = remotes[1:]
-		if asked[addr] {
-			continue
-		}
-		asked[addr] = true
-		t := cluster.NewTransport(func(ctx context.Context, _ string) (conn *tls.Conn, err error) {
-			conn, _, err = cluster.DialJoin(ctx, addr, token)
-			return conn, err
-		})
-		err := rpc.Ask(ctx, t, http.MethodPost, "https://"+addr+path, request, answer)
-		t.CloseIdleConnections()
-		if err == nil {
-			return nil
-		}
-		var moved *rpc.NotLeaderError
-		if errors.As(err, &moved) {
-			remotes = append([]string{moved.Addr}, remotes...)
-			continue
-		}
-		errs = append(errs, fmt.Errorf("%s: %w", addr, err))
+	var adm clusterapi.NodeCredentials
+	if err := by.ask(ctx, token, PathJoin, a, &adm); err != nil {
+		return id, nil, nil, notAdmitted(err)
 	}
-	return errors.Join(errs...)
+	if adm.Underlay == nil || !u.Pool.Contains(adm.Underlay.Addr) {
+		return id, nil, nil, fmt.Errorf("the leader has given this node no address in %s", u.Pool)
+	}
+	id = id.inside(adm.Underlay.Addr)
+	id.Underlay.Names = req.RemoteAddrs
+	view := id.Joined()
+	view.Peers, view.Partial = adm.Underlay.Peers, true
+	return id, &adm, &joinedNetwork{key, nodenet.Saved{View: view, Contacts: []nodenet.Contact{{Name: by.addr, Via: by.via}}}}, nil
 }

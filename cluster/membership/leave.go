@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/clusterapi"
+	"shoal/cluster/nodenet"
 	"shoal/internal/notify"
 )
 
@@ -70,7 +71,7 @@ func (l *nodeLoop) stopAndClean() error {
 // log stay, and the directory of the HTTP router, which the daemon keeps open. The
 // identity goes first: after a crash in between, the node is in no cluster.
 func (l *nodeLoop) wipe() error {
-	for _, name := range []string{identityFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", "router/access", "router/tickets"} {
+	for _, name := range []string{identityFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir, "router/access", "router/tickets"} {
 		if err := os.RemoveAll(filepath.Join(l.dir, name)); err != nil {
 			return fmt.Errorf("remove what the node kept: %w", err)
 		}
@@ -86,6 +87,9 @@ func (p *Parts) announceLeave(ctx context.Context) error {
 	defer cancel()
 	if p.Locked != nil {
 		return errdefs.ErrUnavailable.WithMessage("this manager is locked and cannot speak to the others")
+	}
+	if err := p.Outside.Problem(); errors.Is(err, nodenet.ErrRemoved) {
+		return err // no node takes its packets any more
 	}
 	if p.Manager == nil {
 		return p.Client.AskLeader(ctx, PathLeave, nil, new(struct{}))

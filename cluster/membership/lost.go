@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -42,20 +43,28 @@ func checkLost(ctx context.Context, id Identity, bundle ca.Bundle, v *store.View
 		return err
 	}
 	var managers []string
+	outside := map[string][]netip.AddrPort{} // by the address inside a WireGuard network, which this machine is not in yet
 	for n := range v.Nodes.All() {
+		outside[n.Addr] = n.Underlay.Endpoints
 		if n.Role == swarm.NodeRoleManager && n.Addr != "" {
 			managers = append(managers, n.Addr)
 		}
 	}
 	port := cluster.NewPort(cluster.PortConfig{Credentials: creds}) // only to connect to others
 	token := v.Cluster().JoinTokens.Manager
-	leader := findLeader(managers, func(addr string) reply {
+	ask := func(addr string) reply {
 		if at, err := netip.ParseAddrPort(addr); err != nil || self[at.Addr().Unmap()] {
 			return reply{answered: true}
 		}
 		ctx, cancel := context.WithTimeout(ctx, replyTime)
 		defer cancel()
 		return askWhoLeads(ctx, port, addr, token)
+	}
+	leader := findLeader(managers, func(addr string) reply {
+		if !id.Underlay.On() {
+			return ask(addr)
+		}
+		return askOutside(addr, outside[addr], ask)
 	})
 	if leader.NodeID == "" {
 		return ctx.Err()
@@ -63,8 +72,32 @@ func checkLost(ctx context.Context, id Identity, bundle ca.Bundle, v *store.View
 	name := leader.NodeID
 	if n, ok := v.Nodes.Get(leader.NodeID); ok {
 		name = cmp.Or(n.Description.Hostname, name)
+		if id.Underlay.On() {
+			leader.Addr = n.OuterAddr()
+		}
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(`nothing was restored: the cluster in this backup is running, and manager %s leads it at %s. Its nodes would leave it for the restored manager. To go back to the state in the backup anyway, add --force. To only see what is in the backup, use "shoal backup inspect"`, name, leader.Addr))
+}
+
+// askOutside asks a manager at all its outer addresses at once. The reply names it by its address inside, as
+// those of other managers do.
+func askOutside(inside string, endpoints []netip.AddrPort, ask func(addr string) reply) (best reply) {
+	replies := make([]reply, len(endpoints))
+	var all sync.WaitGroup
+	for i, e := range endpoints {
+		all.Go(func() {
+			if replies[i] = ask(e.String()); replies[i].leader.Addr == e.String() {
+				replies[i].leader.Addr = inside
+			}
+		})
+	}
+	all.Wait()
+	for _, r := range replies {
+		if r.answered && best.leader.NodeID == "" {
+			best = r
+		}
+	}
+	return best
 }
 
 // ownAddresses returns all addresses of this machine.
@@ -82,6 +115,7 @@ func ownAddresses(id Identity) (map[netip.Addr]bool, error) {
 	if at, err := netip.ParseAddrPort(id.AdvertiseAddr); err == nil { // may be that of a router
 		own[at.Addr().Unmap()] = true
 	}
+	own[id.Underlay.Outer.Addr()] = true
 	return own, nil
 }
 

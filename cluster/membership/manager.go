@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -114,6 +115,9 @@ type Manager struct {
 	leading atomic.Bool
 	// forced is set until this manager has demoted the others after a recovery.
 	forced bool
+	// admitting is held while a node gets an address in the WireGuard network: of many transactions at once,
+	// all but one would conflict.
+	admitting sync.Mutex
 }
 
 func NewManager(cfg ManagerConfig) *Manager {

@@ -18,6 +18,7 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/cluster/nodenet"
 	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
 	"shoal/internal/api"
@@ -44,6 +45,7 @@ type Plan struct {
 	KeyStore    *KeyStore       // nil on a worker, and while locked
 	Locked      *seal.File      // a manager's data key that must be unlocked first
 	Start       cluster.Start
+	New         bool                  // init or join waits for it, and undoes itself if it fails
 	Roles       chan<- swarm.NodeRole // receives when the managers want another role for this node
 }
 
@@ -63,9 +65,10 @@ type Member interface {
 // Parts are the parts of a member that Node needs.
 type Parts struct {
 	Plan
-	Heard   <-chan struct{} // closed when the node has received its first state from the managers
-	Client  *rpc.Client     // nil while locked
-	Manager *Manager        // nil on a worker, and while locked
+	Heard   <-chan struct{}  // closed when the node has received its first state from the managers
+	Client  *rpc.Client      // nil while locked
+	Manager *Manager         // nil on a worker, and while locked
+	Outside *nodenet.Outside // nil while locked
 }
 
 // Welcomed reports whether the node has received its first state from the managers.
@@ -113,6 +116,7 @@ type request struct {
 type Machine struct {
 	InUse    func(context.Context) ([]api.Range, error) // address ranges that it uses itself
 	Features []api.Feature
+	Underlay func() error // why it cannot be in a WireGuard network
 }
 
 // NewNode returns a Node; Run starts it. The caller must hold the lock of dataDir.
@@ -156,7 +160,7 @@ func (n *Node) do(ctx context.Context, f func(*nodeLoop) error) error {
 }
 
 // Init creates a cluster with this machine as its first manager.
-func (n *Node) Init(ctx context.Context, req swarm.InitRequest) (nodeID string, err error) {
+func (n *Node) Init(ctx context.Context, req api.InitRequest) (nodeID string, err error) {
 	return nodeID, n.do(ctx, func(l *nodeLoop) (err error) { nodeID, err = l.init(ctx, req); return err })
 }
 
@@ -266,7 +270,7 @@ func (l *nodeLoop) resume() error {
 
 // resumeAs starts the node with its existing identity.
 func (l *nodeLoop) resumeAs(id Identity, plan Plan) (*Running, error) {
-	plan.Start = cluster.Restart
+	plan.Start, plan.New = cluster.Restart, false
 	switch {
 	case id.Forced:
 		plan.Start = cluster.Recover

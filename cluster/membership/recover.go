@@ -84,13 +84,16 @@ func (l *nodeLoop) unlock(ctx context.Context, req swarm.UnlockRequest) error {
 
 // forceNewCluster makes this manager, which has lost the others for good, the only
 // one. It first saves the intent, so that every later start completes it.
-func (l *nodeLoop) forceNewCluster(ctx context.Context, req swarm.InitRequest) (string, error) {
+func (l *nodeLoop) forceNewCluster(ctx context.Context, req api.InitRequest) (string, error) {
 	cur, _ := l.Current()
 	switch {
 	case cur.Parts().Locked != nil:
 		return "", errdefs.ErrUnavailable.WithMessage(`Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.`)
 	case cur.Parts().Manager == nil:
 		return "", errdefs.ErrUnavailable.WithMessage("force-new-cluster: this node is not a manager, and holds no state of the cluster to start from: use a manager")
+	}
+	if err := checkSameUnderlay(cur.Parts().Record.Get().Underlay.Underlay, req.WireGuard); err != nil {
+		return "", err
 	}
 	moved := Identity{}
 	if req.AdvertiseAddr == "" && req.DataPathAddr != "" { // the other addresses stay
@@ -102,7 +105,7 @@ func (l *nodeLoop) forceNewCluster(ctx context.Context, req swarm.InitRequest) (
 		if err != nil {
 			return "", err
 		}
-		if moved, err = addresses(req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr, system); err != nil {
+		if moved, err = cur.Parts().Record.Get().readdress(req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr, system); err != nil {
 			return "", err
 		}
 	}
@@ -111,6 +114,7 @@ func (l *nodeLoop) forceNewCluster(ctx context.Context, req swarm.InitRequest) (
 	id.Forced = true
 	if moved.AdvertiseAddr != "" {
 		id.ListenAddr, id.AdvertiseAddr, id.DataPathAddr, id.On = moved.ListenAddr, moved.AdvertiseAddr, moved.DataPathAddr, moved.On
+		id.Underlay = moved.Underlay
 	}
 	err := id.save(l.dir)
 	var r *Running
@@ -129,7 +133,7 @@ func (l *nodeLoop) forceNewCluster(ctx context.Context, req swarm.InitRequest) (
 	if err := r.hearFromItself(ctx); err != nil {
 		return "", err
 	}
-	if err := clusterapi.Merge(ctx, r.Parts().Manager.cfg.Control, req); err != nil {
+	if err := clusterapi.Merge(ctx, r.Parts().Manager.cfg.Control, req.InitRequest); err != nil {
 		return "", fmt.Errorf("the new cluster runs, but its settings are the old ones: %w", err)
 	}
 	return id.NodeID, nil

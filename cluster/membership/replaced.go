@@ -160,12 +160,47 @@ func askAll(ctx context.Context, nodes []*api.Node, rest time.Duration, ask func
 // compareEpoch tells a node where this manager is and in which epoch, if it leads, and learns of
 // managers that have replaced it.
 func (m *Manager) compareEpoch(ctx context.Context, n *api.Node) error {
-	var own, theirs epochMessage
+	var own epochMessage
 	if m.Leading() {
 		own.Addr = m.cfg.Record.Get().AdvertiseAddr
 		_, own.Claim = m.Claim()
 	}
-	err := m.cfg.Client.Post(ctx, n.ID, m.addrOf(n), PathEpoch, own, &theirs)
+	if len(n.Underlay.Endpoints) > 0 {
+		return m.compareInAndOutside(ctx, n, own)
+	}
+	return m.postEpoch(ctx, n.ID, m.addrOf(n), own)
+}
+
+// compareInAndOutside is compareEpoch for a node in a WireGuard network, which takes packets only from the
+// managers that it follows. It returns nil if either way works.
+func (m *Manager) compareInAndOutside(ctx context.Context, n *api.Node, own epochMessage) error {
+	var outside epochMessage
+	if id := m.cfg.Record.Get(); id.Restored && m.Leading() {
+		outside.Endpoints, _ = id.Endpoints() // without them, it only learns whom the node follows
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	inside := make(chan error, 1)
+	go func() {
+		err := m.postEpoch(ctx, n.ID, m.addrOf(n), own)
+		if err == nil && len(outside.Endpoints) == 0 {
+			cancel()
+		}
+		inside <- err
+	}()
+	if m.postEpoch(ctx, n.ID, n.OuterAddr(), outside) != nil {
+		return <-inside
+	}
+	if len(outside.Endpoints) == 0 {
+		cancel()
+	}
+	<-inside
+	return nil
+}
+
+func (m *Manager) postEpoch(ctx context.Context, nodeID, addr string, own epochMessage) error {
+	var theirs epochMessage
+	err := m.cfg.Client.Post(ctx, nodeID, addr, PathEpoch, own, &theirs)
 	m.cfg.FollowedEpoch.Receive(theirs.Claim)
 	return err
 }

@@ -45,11 +45,14 @@ func (l *nodeLoop) restore(ctx context.Context, at backup.Addresses, force bool,
 	if r, _ := l.Current(); r != nil {
 		return errRestoreInto
 	}
-	system, err := systemAddresses()
-	if err != nil {
-		return err
+	var was api.UnderlayPeer
+	var network api.Underlay
+	if n, ok := state.View().Nodes.Get(from.Manager.NodeID); ok && state.View().Cluster() != nil {
+		if was, ok = n.UnderlayPeer(); ok {
+			network = state.View().Cluster().Underlay
+		}
 	}
-	id, err := addresses(at.Listen, at.Advertise, at.DataPath, system)
+	id, err := l.firstAddresses(ctx, network, was.Addr, at.Listen, at.Advertise, at.DataPath)
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ type assembly struct {
 	imageLimit uint64
 	console    string
 	addresses  []netip.Prefix
+	underlay   api.Underlay
 	tasks      map[string]*task
 	networks   map[string]*api.Network
 	heads      map[string]*api.Endpoint
@@ -73,6 +74,8 @@ func (a *assembly) add(f *leaderFrame) {
 		a.console = *f.Console
 	case f.Addresses != nil:
 		a.addresses = f.Addresses.Held
+	case f.Underlay != nil:
+		a.underlay = *f.Underlay
 	case f.Trust != nil:
 		a.trust = f.Trust
 	case f.Revision != nil:
@@ -148,6 +151,7 @@ func (a *assembly) state(index uint64) (*api.NodeState, error) {
 		ImageLimit:     a.imageLimit,
 		Console:        a.console,
 		Addresses:      a.addresses,
+		Underlay:       a.underlay,
 
 		Tasks:    make(map[string]*api.Assignment, len(a.tasks)),
 		Networks: maps.Clone(a.networks),

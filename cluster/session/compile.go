@@ -106,7 +106,7 @@ func ownState(v *store.View, nodeID string, now tables) *api.NodeState {
 		s.ClusterID, s.DataPathPort, s.AddrPools = c.ID, c.DataPathPort, c.Pools()
 		s.GossipKeys, s.Trust, s.WireGuardFrom = c.GossipKeys, c.Trust(), c.WireGuardFrom
 		s.TrustedProxies, s.ImageGC, s.ImageLimit, s.Console = c.TrustedProxies(), c.ImageGC(), c.ImageLimit(), c.Console()
-		s.Addresses = c.HeldAddresses(nodeID)
+		s.Addresses, s.Underlay = c.HeldAddresses(nodeID), c.Underlay
 	}
 	for n := range v.Networks.All() {
 		// Attachable networks are on every node: any container may be connected to

@@ -39,6 +39,9 @@ func diff(old, next *api.NodeState) []leaderFrame {
 	if !slices.Equal(old.Addresses, next.Addresses) {
 		out = append(out, leaderFrame{Addresses: &addresses{next.Addresses}})
 	}
+	if old.Underlay != next.Underlay {
+		out = append(out, leaderFrame{Underlay: &next.Underlay})
+	}
 	if next.Trust != nil && !reflect.DeepEqual(old.Trust, next.Trust) {
 		out = append(out, leaderFrame{Trust: next.Trust})
 	}

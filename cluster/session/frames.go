@@ -64,6 +64,7 @@ type leaderFrame struct {
 	ImageLimit   *uint64       `json:",omitempty"` // api.NodeState.ImageLimit
 	Console      *string       `json:",omitempty"` // api.NodeState.Console
 	Addresses    *addresses    `json:",omitempty"`
+	Underlay     *api.Underlay `json:",omitempty"`
 	Peer         *api.Peer     `json:",omitempty"`
 	PeerGone     string        `json:",omitempty"`
 	File         *api.File     `json:",omitempty"`
@@ -185,6 +186,8 @@ type Hello struct {
 	WireGuard api.WireGuard
 	HostAddrs []api.HostAddr `json:",omitempty"` // see api.Node
 	HeldAddrs []api.HeldAddr `json:",omitempty"`
+	// Endpoints are those of api.NodeUnderlay.
+	Endpoints []netip.AddrPort `json:",omitempty"`
 	// EngineError is the reason why the node cannot run tasks; "" if it can.
 	EngineError string `json:",omitempty"`
 	// EngineSilent is the reason why the node should get no new tasks for the

@@ -93,6 +93,9 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		next.Ranges, next.Features = h.Ranges, h.Features
 		next.HostAddrs, next.HeldAddrs = h.HostAddrs, h.HeldAddrs
 		next.SetWireGuard(h.WireGuard, time.Now())
+		if c := tx.Cluster(); c != nil && n.Underlay.Addr.IsValid() {
+			next.Underlay.Endpoints = c.Underlay.UsableEndpoints(h.Endpoints)
+		}
 		if changed = !reflect.DeepEqual(n, next); !changed {
 			return nil
 		}

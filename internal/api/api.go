@@ -90,6 +90,8 @@ type Cluster struct {
 	IPv6Pool     netip.Prefix `json:",omitzero"`
 	DataPathPort uint32       // UDP port of the tunnels between nodes
 	Underlay     Underlay     `json:",omitzero"`
+	// LastNodeAddr is the address in the Underlay that was given last. The next search begins after it.
+	LastNodeAddr netip.Addr `json:",omitzero"`
 	// GossipKeys encrypt gossip between nodes. The first one encrypts, all decrypt: a
 	// new key reaches every node before it is used.
 	GossipKeys      [][]byte

@@ -20,7 +20,7 @@ const (
 // Features returns what this release can do on every node. Daemons of release 51ccca4 ask for those
 // before FeatureLabels.
 func Features() []Feature {
-	return []Feature{"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels, FeatureVolumes, FeatureAlerts, FeatureJoinTokens, FeatureStacks, FeatureBuilds, FeatureMetered}
+	return []Feature{"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels, FeatureVolumes, FeatureAlerts, FeatureJoinTokens, FeatureStacks, FeatureBuilds, FeatureMetered, FeatureUnderlay}
 }
 
 // UnknownLabel returns a label of a service or the cluster that a node does not know, by its features; nil if it

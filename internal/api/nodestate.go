@@ -44,6 +44,7 @@ type NodeState struct {
 	Console string `json:",omitempty"`
 	// Addresses are the floating addresses that the node holds.
 	Addresses []netip.Prefix `json:",omitempty"`
+	Underlay  Underlay       `json:",omitzero"`
 }
 
 func (s *NodeState) Network(id string) (*Network, bool) {

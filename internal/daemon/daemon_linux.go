@@ -83,6 +83,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	machine := membership.Machine{
 		InUse:    func(ctx context.Context) ([]api.Range, error) { return inuse.Find(ctx, engine.Ranges) },
 		Features: features(cfg.MetricsAddr, routing, log),
+		Underlay: checkUnderlay,
 	}
 	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane}
 	watched := &monitored{node: n, engine: engine, images: newImagesSize(engine.ImagesSize), router: web, addr: cfg.MetricsAddr}

@@ -8,6 +8,7 @@ import (
 
 	"shoal/cluster/ca"
 	"shoal/cluster/membership"
+	"shoal/cluster/nodenet"
 	"shoal/cluster/session"
 	"shoal/internal/api"
 	"shoal/network/floating"
@@ -27,6 +28,7 @@ type describer struct {
 	networkless string
 	inUse       *inuse.Watcher
 	floating    *floating.Holder
+	nodenet     *nodenet.Network
 	outbox      *session.Outbox
 	log         *zap.Logger
 }
@@ -73,6 +75,7 @@ func (d *describer) run(ctx context.Context) error {
 			describeEngine(&h, w)
 		case <-d.renewed:
 		case <-d.net.WireGuardChanged():
+		case <-d.nodenet.EndpointsChanged():
 		case <-d.inUse.Changed:
 			looked = true
 		case <-d.floating.Changed:
@@ -83,6 +86,7 @@ func (d *describer) run(ctx context.Context) error {
 		}
 		h.Description.TLSInfo, h.WireGuard, h.Ranges = d.credentials.TLSInfo(), d.net.WireGuard(), d.inUse.Ranges()
 		h.HostAddrs, h.HeldAddrs = d.floating.HostAddrs(), d.floating.HeldAddrs()
+		h.Endpoints = d.nodenet.Endpoints()
 		d.outbox.Hello(h) // sent only if it differs from the last one
 	}
 }

@@ -41,6 +41,7 @@ func TestEndpointRules(t *testing.T) {
 		"POST /shoal/renew":             {rpc.Nodes, rpc.Leader},
 		"POST /shoal/renew-expired":     {rpc.Anyone, rpc.Leader},
 		"POST /shoal/leave":             {rpc.Nodes, rpc.Leader},
+		"POST /shoal/register":          {rpc.Nodes, rpc.AnyNode},
 		"GET /shoal/progress":           {rpc.OnlyManagers, rpc.AnyNode},
 		"GET /shoal/lock":               {rpc.OnlyManagers, rpc.AnyNode},
 		"POST /shoal/echo":              {rpc.Nodes, rpc.AnyNode},

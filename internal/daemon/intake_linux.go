@@ -41,6 +41,7 @@ func (in *intake) apply(ctx context.Context, s *api.NodeState) error {
 	start := time.Now()
 	defer func() { in.took.Observe(time.Since(start).Seconds()) }()
 	in.state.Store(s)
+	in.local.nodenet.SetState(s, in.plan.Record.Get().Epoch)
 	if len(s.GossipKeys) > 0 {
 		if err := in.peers.hosts.SetKeys(s.GossipKeys); err != nil {
 			in.log.Error("cannot use the managers' gossip keys", zap.Error(err))

@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/clusterapi"
 	"shoal/cluster/gossip"
 	"shoal/cluster/membership"
+	"shoal/cluster/nodenet"
 	"shoal/cluster/rpc"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
@@ -125,6 +126,7 @@ func (m *manager) endpoints(probe, epoch answerer, own *images.Source, data *vol
 		rpc.On(post, membership.PathRenew, rpc.Nodes, rpc.Leader, rpc.Answer(m.AnswerRenew)),
 		rpc.On(post, membership.PathExpired, rpc.Anyone, rpc.Leader, rpc.Answer(m.AnswerExpired)),
 		rpc.On(post, membership.PathLeave, rpc.Nodes, rpc.Leader, rpc.Answer(m.AnswerLeave)),
+		rpc.On(post, nodenet.PathRegister, rpc.Nodes, rpc.AnyNode, rpc.Answer(m.answerRegister)),
 		rpc.On(post, plugin.PathAttach, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerAttach)),
 		rpc.On(post, plugin.PathDetach, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerDetach)),
 		rpc.On(post, plugin.PathName, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerName)),

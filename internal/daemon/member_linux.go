@@ -17,6 +17,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/gossip"
 	"shoal/cluster/membership"
+	"shoal/cluster/nodenet"
 	"shoal/cluster/rpc"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
@@ -36,6 +37,7 @@ import (
 	"shoal/network/inuse"
 	"shoal/network/overlay"
 	"shoal/network/plugin"
+	"shoal/network/underlay"
 	"shoal/network/wireguard"
 	"shoal/service"
 	"shoal/service/gitapi"
@@ -98,17 +100,19 @@ func (h *host) newMember(plan membership.Plan) *member {
 		m = newManager(plan, c, rpc.Identify, h.events, h.metrics, log)
 		m.commits.Dir, m.commits.Deploy = filepath.Join(h.cfg.DataDir, "commits"), h.deployCommit
 	}
+	l := h.newLocal(id, state.Load, c.client.AskLeader, newImageFetcher(h.engine, c, log), outbox)
+	outside := nodenet.NewOutside(l.nodenet, nodenet.OutsideConfig{Port: c.node.Port, Credentials: plan.Credentials, Follow: followedEpoch.Follow, Moved: c.managers.Moved})
+	followedEpoch.Elsewhere = outside.Hint
 	renewer := ca.NewRenewer(ca.RenewerConfig{
 		Dir: cluster.TLSDir(h.cfg.DataDir), Credentials: plan.Credentials, Key: plan.KeyStore.DataKey(), Own: m.ownCluster(), Log: log,
 		Renew: func(ctx context.Context, request []byte) (ca.Bundle, error) {
 			return membership.Renew(ctx, c.client, request)
 		},
 		Prove: func(ctx context.Context, request []byte) (ca.Bundle, error) {
-			return membership.RenewExpired(ctx, c.client, c.node.Port, plan.Credentials, request)
+			return c.renewExpired(ctx, outside, request)
 		},
 	})
 
-	l := h.newLocal(id, state.Load, c.client.AskLeader, newImageFetcher(h.engine, c, log), outbox)
 	muter := gossip.NewMuter(c.hosts, l.mute)
 	data := newVolumeAgent(h.engine, c, state.Load, log)
 	builds := builder.New(builder.Config{Engine: h.engine, Dir: filepath.Join(h.cfg.DataDir, "builds"), Disk: usage.FileSystemOf, Log: log})
@@ -118,10 +122,10 @@ func (h *host) newMember(plan membership.Plan) *member {
 	}
 	in := &intake{plan: plan, state: state, peers: c, renewer: renewer, local: l, muter: muter, heard: heard, took: h.metrics.Apply, log: log}
 	client := session.NewClient(session.ClientConfig{
-		Leader: c.client.LeaderTransport, Moved: c.managers.Moved, Apply: in.apply, Outbox: outbox, Online: l.online, Follow: followedEpoch.Follow, Lost: c.client.LeaderLost, Link: c.client.LeaderLink, Log: log,
+		Leader: c.client.LeaderTransport, Moved: c.managers.Moved, Apply: in.apply, Outbox: outbox, Online: func(yes bool) { l.online(yes); outside.Online(yes) }, Follow: followedEpoch.Follow, Lost: c.client.LeaderLost, Link: c.client.LeaderLink, Log: log,
 		Methods: engine.Methods(), StreamMethods: engine.StreamMethods(),
 	})
-	describe := &describer{id, h.features, h.engine, plan.Credentials, renewer.Changed(), l.net, h.mesh.networkless, l.inUse, l.floating, outbox, log}
+	describe := &describer{id, h.features, h.engine, plan.Credentials, renewer.Changed(), l.net, h.mesh.networkless, l.inUse, l.floating, l.nodenet, outbox, log}
 
 	facts := &collect.Node{
 		NodeID: id.NodeID, DataPathPort: id.DataPathPort, State: state.Load, Managers: c.managers, Hosts: c.hosts, Cluster: c.node,
@@ -136,8 +140,8 @@ func (h *host) newMember(plan membership.Plan) *member {
 		rules, endpoints = m.rules, m.endpoints(prober.Answer, followedEpoch.AnswerEpoch(c.managers), own, data, h.api, h.browsers.own)
 	}
 
-	parts := membership.Parts{Plan: plan, Heard: heard, Client: c.client}
-	work := append(l.work(), c.node.Run, muter.Run, client.Run, renewer.Run, l.net.RotateKeys, l.inUse.Run, l.images.Run, builds.Run, l.attachments.RetryStarts,
+	parts := membership.Parts{Plan: plan, Heard: heard, Client: c.client, Outside: outside}
+	work := append(l.work(), c.node.Run, outside.Run, muter.Run, client.Run, renewer.Run, l.net.RotateKeys, l.inUse.Run, l.images.Run, builds.Run, l.attachments.RetryStarts,
 		func(ctx context.Context) error {
 			outbox.Clients(earlierClients()) // before the first Hello
 			return describe.run(ctx)
@@ -153,7 +157,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 		func(ctx context.Context) error { return l.attachments.Run(ctx, l.plugin.InUse) },
 		func(ctx context.Context) error { return rpc.Serve(ctx, c.node.Port, rules, endpoints, log) })
 	if m != nil {
-		parts.Manager, work = m.Manager, append(work, m.run)
+		parts.Manager, work = m.Manager, append(work, m.run, m.followUnderlay(l.nodenet, c, id))
 	}
 	return &member{parts: parts, local: l, peers: c, manager: m, facts: facts, renewer: renewer, work: work}
 }
@@ -213,6 +217,7 @@ type manager struct {
 	// addresses assigns the floating addresses while leading.
 	addresses func(context.Context) error
 	rules     rpc.Rules
+	registrar nodenet.Registrar
 	events    *events.Hub
 }
 
@@ -259,6 +264,8 @@ type local struct {
 	attachments *plugin.Attachments
 	plugin      *plugin.Plugin
 	wireguard   *wireguard.Device // nil without networks
+	underlay    *underlay.Device
+	nodenet     *nodenet.Network
 	net         network
 	nameServer  nameServer
 	mesh        *mesh
@@ -280,12 +287,14 @@ func (h *host) newLocal(id membership.Identity, state func() *api.NodeState, ask
 	l.images = h.newImageGC(state, ask)
 	dir := filepath.Join(h.cfg.DataDir, "network")
 	l.attachments = plugin.NewAttachments(plugin.AttachmentsConfig{State: state, Ask: ask, Names: h.engine.NamesAt, FailedStarts: h.engine.FailedStarts, Start: h.engine.Start, Log: h.log})
+	var keys *wireguard.NodeKeys
 	if h.mesh.networkless == "" {
 		l.wireguard = newWireGuard()
-		keys := wireguard.NewNodeKeys(l.wireguard, h.log)
+		keys = wireguard.NewNodeKeys(l.wireguard, h.log)
 		l.net = overlay.New(h.log.Named("overlay"), overlay.WithBridges(h.engine.Bridges), overlay.WithFirewalld(), overlay.WithEncryption(l.wireguard, keys))
 		l.nameServer = dns.New(dir, h.log.Named("dns"))
 	}
+	h.addUnderlay(l, id, keys)
 	l.plugin = plugin.New(plugin.Config{StateDir: dir, Addresses: l.attachments, Ports: containerPorts{h.mesh, h.engine, state}, Closed: l.net.Closed, Log: h.log.Named("plugin")})
 	l.inUse = inuse.New(h.engine.Ranges, h.log)
 	l.floating = floating.New(floating.Config{NodeID: id.NodeID, Hostname: hostname(), Command: h.cfg.AddressCommand, Log: h.log.Named("address")})

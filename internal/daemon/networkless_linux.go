@@ -50,6 +50,7 @@ type network interface {
 	WireGuard() api.WireGuard
 	WireGuardChanged() <-chan struct{}
 	RotateKeys(ctx context.Context) error
+	OpenUnderlay(ctx context.Context, nodePort, tunnelPort uint16) error
 }
 
 // nameServer answers DNS queries of containers.
@@ -67,15 +68,16 @@ type (
 	noNameServer struct{}
 )
 
-func (noNetwork) DropUntilConfigured() error                { return nil }
-func (noNetwork) Set(context.Context, *api.NodeState) error { return nil }
-func (noNetwork) Run(ctx context.Context) error             { return rest(ctx) }
-func (noNetwork) Clear(context.Context) error               { return nil }
-func (noNetwork) Differences() ([]string, error)            { return nil, nil }
-func (noNetwork) Closed(netip.Addr) error                   { return nil }
-func (noNetwork) WireGuard() api.WireGuard                  { return api.WireGuard{} }
-func (noNetwork) WireGuardChanged() <-chan struct{}         { return nil }
-func (noNetwork) RotateKeys(ctx context.Context) error      { return rest(ctx) }
+func (noNetwork) DropUntilConfigured() error                         { return nil }
+func (noNetwork) Set(context.Context, *api.NodeState) error          { return nil }
+func (noNetwork) Run(ctx context.Context) error                      { return rest(ctx) }
+func (noNetwork) Clear(context.Context) error                        { return nil }
+func (noNetwork) Differences() ([]string, error)                     { return nil, nil }
+func (noNetwork) Closed(netip.Addr) error                            { return nil }
+func (noNetwork) WireGuard() api.WireGuard                           { return api.WireGuard{} }
+func (noNetwork) WireGuardChanged() <-chan struct{}                  { return nil }
+func (noNetwork) OpenUnderlay(context.Context, uint16, uint16) error { return nil }
+func (noNetwork) RotateKeys(ctx context.Context) error               { return rest(ctx) }
 
 func (noNameServer) Set(*api.NodeState)            {}
 func (noNameServer) Mute(string, bool)             {}

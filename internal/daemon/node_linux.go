@@ -53,6 +53,9 @@ func (n *node) Status() httpapi.NodeStatus {
 		return s
 	}
 	m := r.Member.(*member)
+	if outer := m.nodenet.Endpoints(); len(outer) > 0 { // clients and new nodes are not in the WireGuard network
+		s.NodeAddr = outer[0].Addr().String()
+	}
 	s.ControlAvailable = m.manager != nil
 	s.RemoteManagers = id.Managers
 	if m.peers != nil {

@@ -48,6 +48,9 @@ func (m *member) Run(ctx context.Context) (err error) {
 		stop()
 		err = errors.Join(err, <-served)
 	}()
+	if err := m.startUnderlay(ctx); err != nil {
+		return err
+	}
 	if m.manager != nil {
 		if err := m.renewer.SignOwnIfExpired(m.manager.clusterOnDisk); err != nil {
 			return err
@@ -65,7 +68,7 @@ func (m *member) Run(ctx context.Context) (err error) {
 
 // work returns the functions that run all the time, besides the driver.
 func (l *local) work() []func(context.Context) error {
-	work := []func(context.Context) error{l.worker.Run, l.net.Run, l.mesh.Run, l.nameServer.Run, l.usage.Record}
+	work := []func(context.Context) error{l.worker.Run, l.nodenet.Run, l.net.Run, l.mesh.Run, l.nameServer.Run, l.usage.Record}
 	if l.mesh.networkless == "" {
 		work = append(work, l.floating.Run)
 	}
@@ -109,7 +112,7 @@ func (m *member) Clear(ctx context.Context) error {
 	}
 	stop()
 	<-served
-	errs = append(errs, m.leases.Clear(), m.plugin.Clear(), m.nameServer.Clear(), m.mesh.Clear(ctx), m.net.Clear(ctx))
+	errs = append(errs, m.leases.Clear(), m.plugin.Clear(), m.nameServer.Clear(), m.mesh.Clear(ctx), m.net.Clear(ctx), m.nodenet.Clear())
 	if m.mesh.networkless == "" {
 		errs = append(errs, m.floating.Clear())
 	}

@@ -61,9 +61,9 @@ func newFakeNode(log *zap.Logger) *fakeNode {
 	return &fakeNode{log: log, status: NodeStatus{State: swarm.LocalNodeStateInactive, DataPlane: "nft"}}
 }
 
-func (n *fakeNode) Init(ctx context.Context, req swarm.InitRequest) (string, error) {
+func (n *fakeNode) Init(ctx context.Context, req api.InitRequest) (string, error) {
 	first, err := clusterapi.Bootstrap(clusterapi.BootstrapConfig{
-		Request:     req,
+		Request:     req.InitRequest,
 		ClusterID:   "clusterclusterclusterclus",
 		NodeID:      "nodenodenodenodenodenoden",
 		IngressID:   "ingressingressingressingr",

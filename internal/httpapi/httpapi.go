@@ -29,7 +29,7 @@ import (
 // Node is this machine's membership in a cluster.
 type Node interface {
 	// Init creates a cluster and returns the ID of this node in it.
-	Init(ctx context.Context, req swarm.InitRequest) (nodeID string, err error)
+	Init(ctx context.Context, req api.InitRequest) (nodeID string, err error)
 	Join(ctx context.Context, req swarm.JoinRequest) error
 	// Leave ends the membership. Without force, it fails if data would be lost.
 	Leave(ctx context.Context, force bool) error

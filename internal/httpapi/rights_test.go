@@ -38,7 +38,7 @@ type world struct {
 func newWorld(t testing.TB) *world {
 	t.Helper()
 	w := &world{t: t, node: newFakeNode(zap.NewNop()), logs: &fakeLogs{}, hub: events.NewHub()}
-	if _, err := w.node.Init(t.Context(), swarm.InitRequest{}); err != nil {
+	if _, err := w.node.Init(t.Context(), api.InitRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.node.store.Update(t.Context(), func(tx *store.Tx) error {

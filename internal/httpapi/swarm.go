@@ -9,11 +9,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/clusterapi"
+	"shoal/internal/api"
 	"shoal/internal/notify"
 )
 
 func (s *server) swarmInit(w http.ResponseWriter, r *request) error {
-	var req swarm.InitRequest
+	var req api.InitRequest
 	if err := readJSON(w, r.Request, &req); err != nil {
 		return err
 	}
@@ -124,7 +125,7 @@ func (s *server) swarmUnlock(w http.ResponseWriter, r *request) error {
 
 func (s *server) swarmInspect(w http.ResponseWriter, r *request) error {
 	cl, err := clusterapi.Swarm(r.control)
-	return respond(w, cl, err)
+	return respond(w, api.Swarm{Swarm: cl, WireGuard: clusterapi.UnderlayInfo(r.control)}, err)
 }
 
 func (s *server) swarmUpdate(w http.ResponseWriter, r *request) error {

@@ -139,7 +139,7 @@ func lookUp(ctx context.Context, c *control.Control, hosts []string) map[string]
 // astray says what is wrong with the addresses of a name that clients should find at the nodes; ""
 // if nothing is, or nobody can know from here. proxied says that others pass requests on to them.
 func astray(host string, found, nodes []netip.Addr, proxied bool) string {
-	public := slices.DeleteFunc(slices.Clone(nodes), func(a netip.Addr) bool { return !reachable(a) })
+	public := slices.DeleteFunc(slices.Clone(nodes), func(a netip.Addr) bool { return !api.Public(a) })
 	slices.SortFunc(public, netip.Addr.Compare)
 	public = slices.Compact(public)
 	where := "the public addresses of nodes"
@@ -153,7 +153,7 @@ func astray(host string, found, nodes []netip.Addr, proxied bool) string {
 		found[i] = a.Unmap().WithZone("")
 	}
 	leads := func(a netip.Addr) bool { return slices.Contains(nodes, a) }
-	switch outside := slices.ContainsFunc(found, reachable); {
+	switch outside := slices.ContainsFunc(found, api.Public); {
 	case proxied, slices.ContainsFunc(found, leads):
 		return ""
 	case outside && len(public) == 0: // the nodes are behind a router that translates addresses
@@ -162,14 +162,14 @@ func astray(host string, found, nodes []netip.Addr, proxied bool) string {
 	return fmt.Sprintf("the DNS record of %s leads to %s, which is no node of this cluster: change it to %s, unless a load balancer there leads to the nodes", host, found[0], where)
 }
 
-// reachable reports whether an address may be reached from everywhere.
-func reachable(a netip.Addr) bool {
-	shared := netip.MustParsePrefix("100.64.0.0/10") // between a provider and its customers
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a)
-}
-
 func nodeAddrs(v *store.View) (out []netip.Addr) {
 	for n := range v.Nodes.All() {
+		for _, e := range n.Underlay.Endpoints {
+			out = append(out, e.Addr())
+		}
+		if a := n.Underlay.Addr; a.IsValid() && a.String() == n.DataPath {
+			continue // no client reaches that
+		}
 		texts := []string{n.Status.Addr, n.DataPath}
 		if host, _, err := net.SplitHostPort(n.Addr); err == nil {
 			texts = append(texts, host)

@@ -60,7 +60,7 @@ func hostRanges() (all []api.Range, err error) {
 }
 
 func ownInterface(name string) bool {
-	return strings.HasPrefix(name, netkit.IfacePrefix) || strings.HasPrefix(name, netkit.Tunnel) || name == netkit.WireGuard
+	return strings.HasPrefix(name, netkit.IfacePrefix) || strings.HasPrefix(name, netkit.Tunnel) || name == netkit.WireGuard || name == netkit.Underlay
 }
 
 // maxRoutes limits how many routes are read. A host with more is an internet router, and

@@ -15,7 +15,7 @@ func LeftoverInterfaces() (names []string, err error) {
 		return nil, fmt.Errorf("list network interfaces: %w", err)
 	}
 	for _, i := range all {
-		if strings.HasPrefix(i.Name, IfacePrefix) || strings.HasPrefix(i.Name, Tunnel) || i.Name == WireGuard {
+		if strings.HasPrefix(i.Name, IfacePrefix) || strings.HasPrefix(i.Name, Tunnel) || i.Name == WireGuard || i.Name == Underlay {
 			names = append(names, i.Name)
 		}
 	}

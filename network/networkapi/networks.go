@@ -109,7 +109,11 @@ func hostIn(v *store.View, p netip.Prefix) (host string, addr netip.Addr) {
 	for n := range v.Nodes.All() {
 		at, _ := netip.ParseAddrPort(n.Addr)
 		way, _ := netip.ParseAddr(n.DataPath)
-		for _, a := range []netip.Addr{at.Addr(), way} {
+		all := []netip.Addr{at.Addr(), way}
+		for _, e := range n.Underlay.Endpoints {
+			all = append(all, e.Addr())
+		}
+		for _, a := range all {
 			if a.IsValid() && p.Contains(a.Unmap()) {
 				return n.Description.Hostname, a.Unmap()
 			}

@@ -28,7 +28,7 @@ const (
 var acceptingZones = []string{"docker", "trusted"}
 
 // zoned are our interfaces in firewalld's notation.
-var zoned = []string{netkit.IfacePrefix + "+", netkit.Tunnel, netkit.EncryptedTunnel, netkit.WireGuard}
+var zoned = []string{netkit.IfacePrefix + "+", netkit.Tunnel, netkit.EncryptedTunnel, netkit.WireGuard, netkit.Underlay}
 
 // setZone puts the interfaces of want into the first accepting zone that exists, and
 // removes our other interfaces from it and all of them from the rest.
@@ -63,7 +63,7 @@ func (o *Overlay) setZone(ctx context.Context, want []string) error {
 			return fmt.Errorf("list interfaces of firewalld's zone %s: %w", name, err)
 		}
 		for _, iface := range zoned {
-			there, wanted := slices.Contains(have, iface), slices.Contains(want, iface)
+			there, wanted := slices.Contains(have, iface), slices.Contains(want, iface) && (iface != netkit.Underlay || o.underlayRules != nil)
 			switch {
 			case wanted && !there:
 				err = zone("changeZoneOfInterface", name, iface).Err

@@ -39,11 +39,13 @@ type Overlay struct {
 	// firewalld is set if the host's firewalld may be configured.
 	firewalld bool
 
-	mu      sync.Mutex // orders Set, reconciling and Clear
-	want    *State
-	done    bool     // want was reached
-	named   []string // bridges that the engine listed last
-	reached struct { // the last check of the tunnels and all routes
+	mu    sync.Mutex // orders Set, reconciling and Clear
+	want  *State
+	done  bool     // want was reached
+	named []string // bridges that the engine listed last
+	// underlayRules are nil before OpenUnderlay.
+	underlayRules []string
+	reached       struct { // the last check of the tunnels and all routes
 		at   time.Time
 		took time.Duration
 	}
@@ -196,7 +198,7 @@ func (o *Overlay) converge(ctx context.Context, routes bool) error {
 		// Containers need access to the outside even if encryption, or every tunnel, fails.
 		err = o.reach()
 	}
-	if err := errors.Join(err, err6, openForward(ctx, len(o.want.Tunnel.Peers) > 0, o.want.encrypts(), ipv6), o.setZone(ctx, zoned)); err != nil {
+	if err := errors.Join(err, err6, openForward(ctx, len(o.want.Tunnel.Peers) > 0, o.want.encrypts(), ipv6), o.keepUnderlayRules(ctx, true), o.setZone(ctx, zoned)); err != nil {
 		return err
 	}
 	o.done = true
@@ -295,5 +297,5 @@ func (o *Overlay) Clear(ctx context.Context) error {
 	if errBridges == nil {
 		errBridges = o.six.host.clear(bridges)
 	}
-	return errors.Join(errBridges, closeForward(ctx), o.setZone(ctx, nil), addLocalRoutes(netkit.IPv4, nil), err, o.setEncryptedTunnel(State{}), setRules(netkit.IPv4, nil), netkit.RemoveGateway(), o.tables.clear(), o.six.clear())
+	return errors.Join(errBridges, closeForward(ctx), o.keepUnderlayRules(ctx, false), o.setZone(ctx, nil), addLocalRoutes(netkit.IPv4, nil), err, o.setEncryptedTunnel(State{}), setRules(netkit.IPv4, nil), netkit.RemoveGateway(), o.tables.clear(), o.six.clear())
 }

@@ -9,9 +9,13 @@ import (
 )
 
 // NodeKeys opens a node's Keyring when it is first needed, with the key of an existing
-// device. A host that cannot encrypt has none.
+// device. A host that cannot encrypt networks has none, unless Keep was called.
 type NodeKeys struct {
 	open func() (*Keyring, error)
+
+	mu   sync.Mutex
+	kept *Keyring  // replaces that of open
+	keep func(Key) // nil without kept
 }
 
 // NewNodeKeys returns the keys for a device.
@@ -33,29 +37,70 @@ func NewNodeKeys(device *Device, log *zap.Logger) *NodeKeys {
 	})}
 }
 
-// Keys returns the node's private key, zero if it cannot encrypt, and its public keys.
-func (k *NodeKeys) Keys() (used Key, own []Key) {
+// Keep is for a node that needs its key to reach the managers at all. From now on, it has the saved one,
+// or if that is zero the present or a new one. keep gets that private key, and every later one before
+// Public reports it as used. It must not call k.
+func (k *NodeKeys) Keep(saved Key, keep func(private Key)) (err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	ring, _ := k.ring()
+	if ring == nil || saved != (Key{}) {
+		if ring, err = NewKeyring(Daily, saved); err != nil {
+			return err
+		}
+	}
+	k.kept, k.keep = ring, keep
+	used, _ := ring.Keys()
+	keep(used)
+	return nil
+}
+
+// ring returns the Keyring, nil if there is none, and why networks cannot be encrypted.
+func (k *NodeKeys) ring() (*Keyring, error) {
 	ring, err := k.open()
+	if k.kept != nil {
+		ring = k.kept
+	}
+	return ring, err
+}
+
+// Keys returns the node's private key, zero if it cannot encrypt networks, and its public keys.
+func (k *NodeKeys) Keys() (used Key, own []Key) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	ring, err := k.ring()
 	if err != nil {
 		return Key{}, nil
 	}
 	return ring.Keys()
 }
 
-// Public returns what others need to know: the keys, or why there are none.
-func (k *NodeKeys) Public() api.WireGuard {
-	ring, err := k.open()
-	if err != nil {
-		return api.WireGuard{Error: err.Error()}
+// Public returns what others need to know: the keys, and why networks cannot be encrypted.
+func (k *NodeKeys) Public() (w api.WireGuard) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	ring, err := k.ring()
+	if ring != nil {
+		w = ring.Public()
 	}
-	return ring.Public()
+	if err != nil {
+		w.Error = err.Error()
+	}
+	return w
 }
 
 // Step performs the Keyring's next step, if there is a Keyring.
 func (k *NodeKeys) Step(f Facts) (changed bool, err error) {
-	ring, err := k.open()
-	if err != nil {
-		return false, nil // already logged
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	ring, _ := k.ring() // the error is already logged
+	if ring == nil {
+		return false, nil
 	}
-	return ring.Step(f)
+	before, _ := ring.Keys()
+	changed, err = ring.Step(f)
+	if used, _ := ring.Keys(); used != before && k.keep != nil {
+		k.keep(used)
+	}
+	return changed, err
 }
