@@ -30,11 +30,17 @@ const (
 
 // TestMain makes the test binary the process that serves a device, too.
 func TestMain(m *testing.M) {
-	if len(os.Args) != 3 || os.Args[1] != "serve" {
+	logf := func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+	var err error
+	switch {
+	case len(os.Args) == 3 && os.Args[1] == "serve":
+		err = serve(context.Background(), os.Args[2], logf)
+	case len(os.Args) == 3 && os.Args[1] == "plain":
+		err = servePlain(os.Args[2])
+	default:
 		os.Exit(m.Run())
 	}
-	logf := func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
-	if err := serve(context.Background(), os.Args[2], logf); err != nil {
+	if err != nil {
 		logf("%v", err)
 		os.Exit(1)
 	}

@@ -7,9 +7,10 @@ import (
 
 // mergedPacket is consecutive packets of one connection that the kernel gets as one.
 type mergedPacket struct {
+	layout
 	first, last int    // packets; coalescer.next links them
 	count       int    // number of packets
-	connection  []byte // addresses and ports; nil unless it is TCP in a tunnel
+	connection  []byte // addresses and ports; nil unless it is TCP
 	data        int    // offset of the data in each packet
 	size        int    // data bytes of each packet but the last
 	length      int    // of the merged packet
@@ -38,11 +39,12 @@ func (m *coalescer) plan(packets [][]byte) []mergedPacket {
 	for i, p := range packets {
 		m.next = append(m.next, 0)
 		r := mergedPacket{first: i, last: i, count: 1, length: len(p), closed: true}
-		if data, ok := tunnelled(p); ok {
-			r.connection = p[atTCP-8 : atTCP+4] // addresses and ports
-			if mergeable(p, data) {
-				r.data, r.size, r.flags = data, len(p)-data, p[atTCP+13]
-				r.seq = binary.BigEndian.Uint32(p[atTCP+4:]) + uint32(r.size)
+		if l, data, ok := parse(p); ok {
+			tcp := l.tcp()
+			r.layout, r.connection = l, p[tcp-8:tcp+4] // addresses and ports
+			if l.mergeable(p, data) {
+				r.data, r.size, r.flags = data, len(p)-data, p[tcp+13]
+				r.seq = binary.BigEndian.Uint32(p[tcp+4:]) + uint32(r.size)
 				r.closed = r.flags&flagPSH != 0
 				if before := m.latest(r.connection); before != nil && before.takes(packets[before.first], p, r) {
 					m.next[before.last] = i
@@ -58,9 +60,9 @@ func (m *coalescer) plan(packets [][]byte) []mergedPacket {
 
 // mergeable reports whether a packet can be merged. Merging loses the IPv4 ID, which only
 // fragments need, so the packet must not allow fragmentation.
-func mergeable(p []byte, data int) bool {
-	return data < len(p) && p[atTCP+13]&^flagPSH == flagACK &&
-		binary.BigEndian.Uint16(p[atIP+6:]) == dontFragment && intact(p)
+func (l layout) mergeable(p []byte, data int) bool {
+	return data < len(p) && p[l.tcp()+13]&^flagPSH == flagACK &&
+		binary.BigEndian.Uint16(p[l.ip+6:]) == dontFragment && l.intact(p)
 }
 
 // latest returns the last merged packet of a connection, which a new packet must not
@@ -76,17 +78,26 @@ func (m *coalescer) latest(connection []byte) *mergedPacket {
 
 // takes reports whether a packet continues the merged one, under the headers of its first.
 func (r *mergedPacket) takes(first, p []byte, next mergedPacket) bool {
-	return !r.closed && r.count < most && next.data == r.data && next.size <= r.size &&
+	ip, tcp := r.ip, r.tcp()
+	return !r.closed && r.count < most && next.layout == r.layout && next.data == r.data && next.size <= r.size &&
 		r.length+next.size+len(options) <= largest &&
-		binary.BigEndian.Uint32(p[atTCP+4:]) == r.seq &&
-		same(first, p, 0, 4) && // skips IPv6's length
-		same(first, p, 6, atUDP+4) && // UDP's length and checksum
-		same(first, p, atVXLAN, atIP+2) && // IPv4's length and ID
-		same(first, p, atIP+6, atIP+10) && // IPv4's checksum
-		same(first, p, atIP+12, atTCP+4) && // the sequence number
-		same(first, p, atTCP+8, atTCP+13) && // the flags, which mergeable has checked
-		same(first, p, atTCP+14, atTCP+atTCPSum) && // TCP's checksum
-		same(first, p, atTCP+18, r.data)
+		binary.BigEndian.Uint32(p[tcp+4:]) == r.seq &&
+		(!r.tunnelled() || sameIP(first, p) &&
+			same(first, p, r.udp, r.udp+4) && // skips UDP's length and checksum
+			same(first, p, r.udp+8, ip)) &&
+		sameIP(first[ip:], p[ip:]) &&
+		same(first, p, tcp, tcp+4) && // the sequence number
+		same(first, p, tcp+8, tcp+13) && // the flags, which mergeable has checked
+		same(first, p, tcp+14, tcp+atTCPSum) && // TCP's checksum
+		same(first, p, tcp+18, r.data)
+}
+
+// sameIP compares two IP headers, except for length, ID and checksum.
+func sameIP(a, b []byte) bool {
+	if a[0]>>4 == 6 {
+		return same(a, b, 0, 4) && same(a, b, 6, ipv6Header)
+	}
+	return same(a, b, 0, 2) && same(a, b, 6, 10) && same(a, b, 12, ipv4Header)
 }
 
 func same(a, b []byte, from, to int) bool { return bytes.Equal(a[from:to], b[from:to]) }
@@ -105,26 +116,34 @@ func (r *mergedPacket) add(next mergedPacket) {
 const options = "\x11\x01\x1e\x0c" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 
 // mostHeaders is the maximum length of what header writes.
-const mostHeaders = tunnelHeader + atTCP + len(options) + 60
+const mostHeaders = tunnelHeader + ipv6Header + len(options) + tunnelHeaders + ipv4Header + 60
 
 // header writes the headers of the merged packet into to, and returns them.
 func (r *mergedPacket) header(to, first []byte) []byte {
-	const udp, ip, tcp = atUDP + len(options), atIP + len(options), atTCP + len(options)
-	to = to[:tunnelHeader+len(options)+r.data]
-	p := to[tunnelHeader:]
-	copy(p, first[:atUDP])
-	copy(p[atUDP:], options)
-	copy(p[udp:], first[atUDP:r.data])
-	virtio(to[:tunnelHeader]).setTunnelled(udp, ip, tcp, len(p), r.size)
-
-	binary.BigEndian.PutUint16(p[4:], uint16(r.length+len(options)-atUDP))
-	p[6] = protoDestination
-	binary.BigEndian.PutUint16(p[udp+4:], uint16(r.length-atUDP))
-	binary.BigEndian.PutUint16(p[ip+2:], uint16(r.length-atIP))
-	p[ip+10], p[ip+11] = 0, 0
-	setSum(p[ip+10:], sum(0, p[ip:tcp]))
-	p[tcp+13] = r.flags
+	l, more := r.layout, 0
+	if r.tunnelled() {
+		more = len(options)
+		l = layout{l.udp + more, l.ip + more}
+	}
+	to = to[:tunnelHeader+more+r.data]
+	p, length := to[tunnelHeader:], r.length+more
+	copy(p, first[:r.udp])
+	copy(p[l.udp:], first[r.udp:r.data])
+	if r.tunnelled() {
+		if r.udp == ipv6Header {
+			p[6] = protoDestination
+			copy(p[r.udp:], options)
+		} else { // an empty list of options does the same
+			p[0] += byte(more / 4)
+			clear(p[r.udp:l.udp])
+		}
+		setLength(p[:l.udp], length, 0)
+		binary.BigEndian.PutUint16(p[l.udp+4:], uint16(length-l.udp))
+	}
+	setLength(p[l.ip:l.tcp()], length-l.ip, 0)
+	p[l.tcp()+13] = r.flags
 	// The kernel completes the checksum from the sum of the pseudo header.
-	binary.LittleEndian.PutUint16(p[tcp+atTCPSum:], fold(pseudo4(p[ip:], r.length-atTCP)))
+	binary.LittleEndian.PutUint16(p[l.tcp()+atTCPSum:], fold(pseudo(p[l.ip:], protoTCP, length-l.tcp())))
+	virtio(to[:tunnelHeader]).setLarge(p, l, len(p), r.size)
 	return to
 }

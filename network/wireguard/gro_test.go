@@ -162,8 +162,8 @@ func TestMergeAndSplit(t *testing.T) {
 	if h.udp() != atUDP+len(options) || h.ip() != atIP+len(options) || h.sumFrom() != atTCP+len(options) {
 		t.Errorf("headers at %d, %d and %d", h.udp(), h.ip(), h.sumFrom())
 	}
-	h.setTunnelled(atUDP, atIP, atTCP, runs[0].data, h.size())
 	whole = slices.Delete(whole, atUDP, atUDP+len(options))
+	h.setLarge(whole, layout{atUDP, atIP}, runs[0].data, h.size())
 	whole[6] = protoUDP
 	s, ok := newGSOPacket(h, whole)
 	if !ok {

@@ -6,11 +6,11 @@ import (
 	"golang.zx2c4.com/wireguard/device"
 )
 
-// gsoPacket is a large TCP packet in a tunnel, which the kernel leaves to us to segment,
+// gsoPacket is a large TCP packet, in a tunnel or not, which the kernel leaves to us to segment,
 // and the progress of that.
 type gsoPacket struct {
 	whole              []byte
-	udp, ip, tcp, data int  // offsets
+	udp, ip, tcp, data int  // offsets; udp and ip are zero without a tunnel
 	size               int  // data bytes of each segment but the last
 	sums               bool // the tunnel's packets have UDP checksums
 	at, count          int  // offset of the next segment's data, and number of finished segments
@@ -18,8 +18,18 @@ type gsoPacket struct {
 
 func newGSOPacket(h virtio, p []byte) (s gsoPacket, ok bool) {
 	s = gsoPacket{whole: p, udp: h.udp(), ip: h.ip(), tcp: h.sumFrom(), size: h.size(), sums: h.flags()&sumsTunnel != 0}
-	if h.gso() != gsoTunnel || h.flags()&needsSum == 0 || s.size == 0 ||
-		s.udp < atUDP || s.ip < s.udp+8 || s.tcp < s.ip+20 || len(p) < s.tcp+20 {
+	if len(p) == 0 {
+		return gsoPacket{}, false
+	}
+	outer := ipv4Header
+	switch h.gso() {
+	case gsoTCP:
+		s.udp, s.ip, s.sums, outer = 0, 0, false, 0
+	case gsoOverIPv6:
+		outer = ipv6Header
+	}
+	if h.gso() != gsoOf(p, layout{s.udp, s.ip}) || h.flags()&needsSum == 0 || s.size == 0 ||
+		s.udp < outer || outer > 0 && s.ip < s.udp+8 || s.tcp < s.ip+20 || len(p) < s.tcp+20 || p[s.ip]>>4 != 4 {
 		return gsoPacket{}, false
 	}
 	s.data = s.tcp + tcpHeader(p[s.tcp:])
@@ -41,12 +51,11 @@ func (s *gsoPacket) next(to []byte) (length int) {
 	copy(p[s.data:], s.whole[s.at:s.at+n])
 	ip, tcp := p[s.ip:], p[s.tcp:]
 
-	binary.BigEndian.PutUint16(p[4:], uint16(length-atUDP))
-	binary.BigEndian.PutUint16(p[s.udp+4:], uint16(length-s.udp))
-	binary.BigEndian.PutUint16(ip[2:], uint16(length-s.ip))
-	binary.BigEndian.PutUint16(ip[4:], binary.BigEndian.Uint16(ip[4:])+uint16(s.count))
-	ip[10], ip[11] = 0, 0
-	setSum(ip[10:], sum(0, p[s.ip:s.tcp]))
+	if s.udp != 0 {
+		setLength(p[:s.udp], length, s.count)
+		binary.BigEndian.PutUint16(p[s.udp+4:], uint16(length-s.udp))
+	}
+	setLength(p[s.ip:s.tcp], len(ip), s.count)
 
 	binary.BigEndian.PutUint32(tcp[4:], binary.BigEndian.Uint32(tcp[4:])+uint32(s.at-s.data))
 	if s.count > 0 {
@@ -57,14 +66,14 @@ func (s *gsoPacket) next(to []byte) (length int) {
 		tcp[13] &^= flagFIN | flagPSH
 	}
 	tcp[atTCPSum], tcp[atTCPSum+1] = 0, 0
-	ahead := pseudo4(ip, len(tcp))
+	ahead := pseudo(ip, protoTCP, len(tcp))
 	setSum(tcp[atTCPSum:], sum(ahead, tcp))
 
 	if s.sums {
 		// With its checksum, the TCP segment adds up to the complement of its pseudo
 		// header's sum: its data need not be added again.
 		p[s.udp+6], p[s.udp+7] = 0, 0
-		of := sum(pseudo6(p, length-s.udp), p[s.udp:s.tcp])
+		of := sum(pseudo(p, protoUDP, length-s.udp), p[s.udp:s.tcp])
 		setUDPSum(p[s.udp+6:], add(of, uint64(^fold(ahead))))
 	}
 	return length

@@ -11,9 +11,9 @@ const timestamps = "\x01\x01\x08\x0a\x00\x00\x00\x01\x00\x00\x00\x02"
 // large returns a packet as the kernel passes it, with its header.
 func large(k packet, size int) (virtio, []byte) {
 	b := k.bytes()
-	binary.LittleEndian.PutUint16(b[atTCP+16:], fold(pseudo4(b[atIP:], len(b)-atTCP)))
+	binary.LittleEndian.PutUint16(b[atTCP+16:], fold(pseudo(b[atIP:], protoTCP, len(b)-atTCP)))
 	h := virtio(make([]byte, tunnelHeader))
-	h.setTunnelled(atUDP, atIP, atTCP, leastTCP+len(k.options), size)
+	h.setLarge(b, layout{atUDP, atIP}, leastTCP+len(k.options), size)
 	return h, b
 }
 
@@ -87,7 +87,8 @@ func TestNotSplit(t *testing.T) {
 		"no size":                func(h virtio, p []byte) []byte { h[4], h[5] = 0, 0; return p },
 		"larger than a buffer":   func(h virtio, p []byte) []byte { h[4], h[5] = 0xff, 0xff; return p },
 		"another kind":           func(h virtio, p []byte) []byte { h[1] = 0x04 | 0x40; return p },
-		"in no tunnel":           func(h virtio, p []byte) []byte { h[1] = 0x01; return p },
+		"the other IP version":   func(h virtio, p []byte) []byte { h[1] = gsoOverIPv4; return p },
+		"in no tunnel":           func(h virtio, p []byte) []byte { h[1] = gsoTCP; return p },
 		"complete":               func(h virtio, p []byte) []byte { h[0] = 0; return p },
 		"headers too early":      func(h virtio, p []byte) []byte { h[20] = 39; return p },
 		"headers over others":    func(h virtio, p []byte) []byte { h[22] = atUDP + 7; return p },

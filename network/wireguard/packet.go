@@ -5,16 +5,20 @@ import (
 	"math/bits"
 )
 
-// Packets between nodes on encrypted networks are IPv4 in VXLAN in UDP over IPv6, without
-// options except TCP's. These are the offsets of their headers:
+// layout has the offsets of the headers of a packet that is TCP over IPv4, in a tunnel or not, and has no
+// options except TCP's.
+type layout struct{ udp, ip int }
+
+// Lengths of headers. tunnelHeaders are those of UDP, VXLAN and Ethernet.
 const (
-	atUDP    = 40
-	atVXLAN  = atUDP + 8
-	atEther  = atVXLAN + 8
-	atIP     = atEther + 14
-	atTCP    = atIP + 20
-	leastTCP = atTCP + 20
+	ipv4Header    = 20
+	ipv6Header    = 40
+	leastHeader   = 20 // of TCP
+	tunnelHeaders = 8 + 8 + 14
 )
+
+func (l layout) tcp() int        { return l.ip + ipv4Header }
+func (l layout) tunnelled() bool { return l.ip != 0 }
 
 const (
 	protoTCP         = 6
@@ -32,34 +36,62 @@ const (
 	flagCWR = 128
 )
 
-// tunnelled reports whether a packet is TCP in a tunnel, in the form above and complete,
-// and returns the offset of its data.
-func tunnelled(p []byte) (data int, ok bool) {
-	if len(p) < leastTCP || p[0]>>4 != 6 || p[6] != protoUDP || p[atIP] != 0x45 || p[atIP+9] != protoTCP ||
-		binary.BigEndian.Uint16(p[atIP-2:]) != etherIPv4 ||
-		binary.BigEndian.Uint16(p[atIP+6:])&^dontFragment != 0 {
-		return 0, false
+// parse reports whether a packet has such a layout and is complete, and returns the offset of its data.
+func parse(p []byte) (l layout, data int, ok bool) {
+	switch {
+	case len(p) < ipv6Header:
+		return l, 0, false
+	case p[0]>>4 == 6 && p[6] == protoUDP && int(binary.BigEndian.Uint16(p[4:])) == len(p)-ipv6Header:
+		l = layout{ipv6Header, ipv6Header + tunnelHeaders}
+	case isIPv4(p, protoUDP):
+		l = layout{ipv4Header, ipv4Header + tunnelHeaders}
 	}
-	data = atTCP + tcpHeader(p[atTCP:])
-	ok = data >= leastTCP && data <= len(p) &&
-		int(binary.BigEndian.Uint16(p[4:])) == len(p)-atUDP &&
-		int(binary.BigEndian.Uint16(p[atUDP+4:])) == len(p)-atUDP &&
-		int(binary.BigEndian.Uint16(p[atIP+2:])) == len(p)-atIP
-	return data, ok
+	if len(p) < l.tcp()+leastHeader || !isIPv4(p[l.ip:], protoTCP) ||
+		l.tunnelled() && (binary.BigEndian.Uint16(p[l.ip-2:]) != etherIPv4 || int(binary.BigEndian.Uint16(p[l.udp+4:])) != len(p)-l.udp) {
+		return l, 0, false
+	}
+	data = l.tcp() + tcpHeader(p[l.tcp():])
+	return l, data, data >= l.tcp()+leastHeader && data <= len(p)
+}
+
+// isIPv4 reports whether p is a whole packet of a protocol, without options.
+func isIPv4(p []byte, proto byte) bool {
+	return p[0] == 0x45 && p[9] == proto && binary.BigEndian.Uint16(p[6:])&^dontFragment == 0 && int(binary.BigEndian.Uint16(p[2:])) == len(p)
 }
 
 func tcpHeader(tcp []byte) int { return int(tcp[12]>>4) * 4 }
 
-// intact reports whether all checksums of a tunnelled packet are right: the kernel does not
-// check them once the packet is part of a larger one.
-func intact(p []byte) bool {
-	if p[atUDP+6] == 0 && p[atUDP+7] == 0 { // none, which our tunnels never send
+// intact reports whether all checksums of a packet are right: the kernel does not check them once the packet is
+// part of a larger one.
+func (l layout) intact(p []byte) bool {
+	tcp := sum(0, p[l.tcp():])
+	switch {
+	case fold(sum(0, p[l.ip:l.tcp()])) != right || fold(add(tcp, pseudo(p[l.ip:], protoTCP, len(p)-l.tcp()))) != right:
 		return false
+	case !l.tunnelled():
+		return true
+	case l.udp == ipv4Header && fold(sum(0, p[:l.udp])) != right:
+		return false
+	case !l.hasUDPSum(p):
+		return l.udp == ipv4Header // only there may it be missing
 	}
-	tcp := sum(0, p[atTCP:])
-	return fold(sum(0, p[atIP:atTCP])) == right &&
-		fold(add(tcp, pseudo4(p[atIP:], len(p)-atTCP))) == right &&
-		fold(add(tcp, sum(pseudo6(p, len(p)-atUDP), p[atUDP:atTCP]))) == right
+	return fold(add(tcp, sum(pseudo(p, protoUDP, len(p)-l.udp), p[l.udp:l.tcp()]))) == right
+}
+
+func (l layout) hasUDPSum(p []byte) bool {
+	return l.tunnelled() && binary.BigEndian.Uint16(p[l.udp+6:]) != 0
+}
+
+// setLength writes the length of a packet into its IP header, of either version. nth is added to IPv4's ID.
+func setLength(header []byte, length, nth int) {
+	if header[0]>>4 == 6 {
+		binary.BigEndian.PutUint16(header[4:], uint16(length-ipv6Header))
+		return
+	}
+	binary.BigEndian.PutUint16(header[2:], uint16(length))
+	binary.BigEndian.PutUint16(header[4:], binary.BigEndian.Uint16(header[4:])+uint16(nth))
+	header[10], header[11] = 0, 0
+	setSum(header[10:], sum(0, header))
 }
 
 // right is what data adds up to together with its correct checksum.
@@ -101,14 +133,12 @@ func fold(of uint64) uint16 {
 
 func turned(n int) uint64 { return uint64(bits.ReverseBytes16(uint16(n))) }
 
-// pseudo4 returns the sum of TCP's pseudo header, and pseudo6 that of UDP's: addresses,
-// protocol and length.
-func pseudo4(ip []byte, length int) uint64 {
-	return sum(turned(protoTCP)+turned(length), ip[12:20])
-}
-
-func pseudo6(ip []byte, length int) uint64 {
-	return sum(turned(protoUDP)+turned(length), ip[8:40])
+// pseudo returns the sum of the pseudo header of TCP or UDP: addresses, protocol and length.
+func pseudo(ip []byte, proto, length int) uint64 {
+	if ip[0]>>4 == 6 {
+		return sum(turned(proto)+turned(length), ip[8:40])
+	}
+	return sum(turned(proto)+turned(length), ip[12:20])
 }
 
 // setSum writes the checksum for a sum in which its own field was zero.

@@ -8,6 +8,21 @@ import (
 	"testing"
 )
 
+// The offsets of the headers in the tunnel of encrypted networks.
+const (
+	atUDP    = ipv6Header
+	atVXLAN  = atUDP + 8
+	atEther  = atVXLAN + 8
+	atIP     = atEther + 14
+	atTCP    = atIP + 20
+	leastTCP = atTCP + 20
+)
+
+func taken(p []byte) bool {
+	l, _, ok := parse(p)
+	return ok && l.intact(p)
+}
+
 // packet is TCP in a tunnel, as sent between nodes.
 type packet struct {
 	seq     uint32
@@ -97,25 +112,25 @@ func TestSum(t *testing.T) {
 
 func TestIntact(t *testing.T) {
 	whole := packet{data: content(99), flags: flagACK}.bytes()
-	if _, ok := tunnelled(whole); !ok || !intact(whole) {
+	if !taken(whole) {
 		t.Fatal("a right one is not")
 	}
 	for at := range whole {
 		b := slices.Clone(whole)
 		b[at] ^= 0x20
 		// The rest of IPv6's header has no checksum, and is compared.
-		if _, ok := tunnelled(b); ok && intact(b) && at > 4 && at != 7 {
+		if taken(b) && at > 4 && at != 7 {
 			t.Errorf("damaged at %d, and nobody sees", at)
 		}
 	}
 	for n := range whole {
-		if _, ok := tunnelled(whole[:n]); ok {
+		if _, _, ok := parse(whole[:n]); ok {
 			t.Errorf("%d bytes of it are a whole one", n)
 		}
 	}
 	none := slices.Clone(whole)
 	none[atUDP+6], none[atUDP+7] = 0, 0
-	if intact(none) {
+	if taken(none) {
 		t.Error("without the tunnel's checksum")
 	}
 }

@@ -46,7 +46,7 @@ type tunDevice struct {
 // OpenTun creates a tun device that stays when this process ends, or takes over such a device. Its addresses and
 // routes stay, too, and so do the connections that use them.
 func OpenTun(name string, mtu int) (tun.Device, error) {
-	dev, err := createTun(name, mtu, 0)
+	dev, err := createTun(name, mtu, largePackets)
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,21 @@ type end struct {
 	device *tunDevice
 }
 
-func newEnd(t *testing.T, offloads, n int) *end {
+// layouts are commands that give end $n the address 10.9.0.$n; the other one is $m.
+var layouts = map[string]string{
+	"over IPv6": `ip -6 addr add fe80::$n/64 dev wg nodad
+		ip link add v type vxlan id 7 dstport 4789 local fe80::$n remote fe80::$m dev wg
+		ip link set v mtu 1350 up; ip addr add 10.9.0.$n/24 dev v`,
+	"over IPv4": `ip addr add 10.8.0.$n/24 dev wg
+		ip link add v type vxlan id 7 dstport 4789 local 10.8.0.$n remote 10.8.0.$m noudpcsum
+		ip link set v mtu 1350 up; ip addr add 10.9.0.$n/24 dev v`,
+	"over IPv4 with checksums": `ip addr add 10.8.0.$n/24 dev wg
+		ip link add v type vxlan id 7 dstport 4789 local 10.8.0.$n remote 10.8.0.$m udpcsum
+		ip link set v mtu 1350 up; ip addr add 10.9.0.$n/24 dev v`,
+	"no tunnel": `ip addr add 10.9.0.$n/24 dev wg`,
+}
+
+func newEnd(t *testing.T, layout string, offloads, n int) *end {
 	t.Helper()
 	e := &end{NS: nettest.NewNS(t), t: t}
 	e.Must(func() error {
@@ -44,9 +58,7 @@ func newEnd(t *testing.T, offloads, n int) *end {
 		for range e.device.Events() {
 		}
 	}()
-	e.sh(fmt.Sprintf(`ip -6 addr add fe80::%d/64 dev wg nodad; ip link set wg up
-		ip link add v type vxlan id 7 dstport 4789 local fe80::%d remote fe80::%d dev wg
-		ip link set v mtu 1350 up; ip addr add 10.9.0.%d/24 dev v`, n, n, 3-n, n))
+	e.sh(fmt.Sprintf("n=%d m=%d; ip link set wg up; %s", n, 3-n, layouts[layout]))
 	return e
 }
 
@@ -100,15 +112,22 @@ func TestTunCarries(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("network namespaces need root")
 	}
-	for name, offloads := range map[string][2]int{
-		"large packets":       {largePackets, largePackets},
-		"older kernels":       {0, 0},
-		"to an older kernel":  {largePackets, 0},
-		"of an older kernel":  {0, largePackets},
-		"unknown to a kernel": {1 << 20, largePackets},
-	} {
+	type ends struct {
+		layout   string
+		offloads [2]int
+	}
+	cases := map[string]ends{
+		"older kernels":       {"over IPv6", [2]int{0, 0}},
+		"unknown to a kernel": {"over IPv6", [2]int{1 << 20, largePackets}},
+	}
+	for l := range layouts {
+		cases["large packets, "+l] = ends{l, [2]int{largePackets, largePackets}}
+		cases["to an older kernel, "+l] = ends{l, [2]int{largePackets, 0}}
+		cases["of an older kernel, "+l] = ends{l, [2]int{0, largePackets}}
+	}
+	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			one, two := newEnd(t, offloads[0], 1), newEnd(t, offloads[1], 2)
+			one, two := newEnd(t, c.layout, c.offloads[0], 1), newEnd(t, c.layout, c.offloads[1], 2)
 			var there, back error
 			var carried sync.WaitGroup
 			carried.Go(func() { there = carry(one.device, two.device) })

@@ -16,8 +16,9 @@ const (
 	needsSum   = 1 // VIRTIO_NET_HDR_F_NEEDS_CSUM: the innermost checksum is incomplete
 	sumsTunnel = 8 // VIRTIO_NET_HDR_F_UDP_TUNNEL_CSUM: the tunnel's packets have UDP checksums
 
-	// gsoTunnel is VIRTIO_NET_HDR_GSO_TCPV4 with _UDP_TUNNEL_IPV6.
-	gsoTunnel = 0x01 | 0x40
+	gsoTCP      = 0x01          // VIRTIO_NET_HDR_GSO_TCPV4
+	gsoOverIPv4 = gsoTCP | 0x20 // with _UDP_TUNNEL_IPV4
+	gsoOverIPv6 = gsoTCP | 0x40 // with _UDP_TUNNEL_IPV6
 )
 
 func (h virtio) flags() byte    { return h[0] }
@@ -28,17 +29,29 @@ func (h virtio) sumOffset() int { return int(binary.LittleEndian.Uint16(h[8:])) 
 func (h virtio) udp() int       { return int(binary.LittleEndian.Uint16(h[20:])) }
 func (h virtio) ip() int        { return int(binary.LittleEndian.Uint16(h[22:])) }
 
-// setTunnelled describes the packet that follows: TCP in a tunnel, with headers at these
-// offsets, to be sent as packets with size bytes of data each.
-func (h virtio) setTunnelled(udp, ip, tcp, data, size int) {
+// setLarge describes a packet that has its data at an offset, and is to be sent as packets with size bytes
+// of data each.
+func (h virtio) setLarge(p []byte, l layout, data, size int) {
 	clear(h)
-	h[0], h[1] = needsSum|sumsTunnel, gsoTunnel
+	if h[0], h[1] = needsSum, gsoOf(p, l); l.hasUDPSum(p) {
+		h[0] |= sumsTunnel
+	}
 	binary.LittleEndian.PutUint16(h[2:], uint16(data))
 	binary.LittleEndian.PutUint16(h[4:], uint16(size))
-	binary.LittleEndian.PutUint16(h[6:], uint16(tcp))
+	binary.LittleEndian.PutUint16(h[6:], uint16(l.tcp()))
 	binary.LittleEndian.PutUint16(h[8:], atTCPSum)
-	binary.LittleEndian.PutUint16(h[20:], uint16(udp))
-	binary.LittleEndian.PutUint16(h[22:], uint16(ip))
+	binary.LittleEndian.PutUint16(h[20:], uint16(l.udp))
+	binary.LittleEndian.PutUint16(h[22:], uint16(l.ip))
+}
+
+func gsoOf(p []byte, l layout) byte {
+	switch {
+	case !l.tunnelled():
+		return gsoTCP
+	case p[0]>>4 == 4:
+		return gsoOverIPv4
+	}
+	return gsoOverIPv6
 }
 
 // atTCPSum is the offset of the checksum in TCP's header.
