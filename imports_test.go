@@ -69,6 +69,7 @@ var parts = []struct {
 	{"task", nil, "a worker depends only on its assignments"},
 	{"task/images", []string{"task"}, "it copies images between nodes; engines and connections are given to it"},
 	{"task/volume", []string{"task"}, "it works with directories; engines and connections are given to it"},
+	{"task/stay", []string{"cluster/seal", "lb/route"}, "it keeps a part of the node's state; its caller applies it"},
 	{"task/docker", []string{"task", engine}, "only this package uses the worker's engine"},
 	{"task/usage", []string{"network/netkit"}, "it only reads the kernel's figures; reports and states tell it of which containers"},
 	{"task/remote", []string{"task/docker", "cluster/session", "cluster/store", "internal/control"}, "it forwards requests to a node's engine, and does not interpret the answers"},

@@ -70,7 +70,7 @@ func (p *planner) stopIneligible(h nodeSet) {
 			p.removeSlots([]*slot{s})
 		case !h.is[s.home]:
 			for _, t := range s.wanted() {
-				if t.Iteration == nil || !t.over() && p.current(t) && !p.returns(t) {
+				if t.Iteration == nil && !p.stays(t) || t.Iteration != nil && !t.over() && p.current(t) && !p.returns(t) {
 					t.stop()
 				}
 			}

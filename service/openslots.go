@@ -258,7 +258,7 @@ func (p *planner) settledTask(s *slot) *task {
 		}
 	}
 	switch {
-	case only == nil || only.Leave || only.lacksPort() || p.justMoved(s, p.config()):
+	case only == nil || only.Leave || only.lacksPort() || p.stays(only) || p.justMoved(s, p.config()):
 		return nil
 	case p.updating():
 		if !only.running() || only.Revision == p.service.Revision && !p.watched(s, only) {

@@ -21,11 +21,12 @@ func (p *planner) evict() {
 	movable := !api.Global(mode) && !api.Job(mode) && !p.service.Settings().Stopped
 	moving := p.moving()
 	for _, s := range p.slots {
+		p.cancelReplacements(s)
 		for _, t := range s.wanted() {
 			t.outgoing = movable && (t.serves() && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) && p.mayOutlast(t) || p.keepsLease(t))
 		}
 		for _, t := range s.wanted() {
-			if t.NodeID == "" || t.over() || p.mayStay(t) || p.returns(t) {
+			if t.NodeID == "" || t.over() || p.mayStay(t) || p.returns(t) || p.stays(t) {
 				continue
 			}
 			if p.node(t.NodeID) == nil {

@@ -53,12 +53,14 @@ func (p *planner) scale() {
 }
 
 // slotsToRemove chooses the slots to remove: first those that do not run, then those on
-// the nodes with most tasks of the service, and of these the newest. If each has data of its
-// own, they are the last: which data is in use must follow from the number of replicas.
+// the nodes with most tasks of the service, and of these the newest. Those that stay on a node that
+// is DOWN come last: they may be all that its clients have. If each has data of its own, the highest
+// are removed: which data is in use must follow from the number of replicas.
 func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 	type candidate struct {
 		*slot
 		running bool
+		staying bool
 		nth     int // counts the service's tasks on this node
 	}
 	slices.SortFunc(filled, func(a, b *slot) int { return cmp.Compare(a.number, b.number) })
@@ -68,7 +70,7 @@ func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 	perNode := map[string]int{}
 	var all []candidate
 	for _, s := range filled {
-		c := candidate{slot: s}
+		c := candidate{slot: s, staying: p.staying(s)}
 		for _, t := range s.wanted() {
 			if t.running() && !c.running {
 				c.running = true
@@ -79,19 +81,23 @@ func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 		all = append(all, c)
 	}
 	slices.SortFunc(all, func(a, b candidate) int {
-		if a.running != b.running {
-			if b.running {
-				return -1
-			}
-			return 1
-		}
-		return cmp.Or(cmp.Compare(b.nth, a.nth), cmp.Compare(b.number, a.number))
+		return cmp.Or(falseFirst(a.running, b.running), falseFirst(a.staying, b.staying), cmp.Compare(b.nth, a.nth), cmp.Compare(b.number, a.number))
 	})
 	var out []*slot
 	for _, c := range all[:n] {
 		out = append(out, c.slot)
 	}
 	return out
+}
+
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
 // closeSlots removes slots that are not wanted any more, all but the attempts that

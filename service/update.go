@@ -73,11 +73,13 @@ func (p *planner) adopt() {
 // settings allow, and maintains UpdateStatus. It derives everything from the tasks, so
 // that a new leader continues where the last one stopped.
 func (p *planner) update() {
-	filled := p.filled()
+	filled := slices.DeleteFunc(p.filled(), p.staying)
 	outdated := p.settled.hasOutdated() || slices.ContainsFunc(filled, func(s *slot) bool {
 		_, old := s.split(p.service.Revision)
 		return old != nil
 	})
+	// If only tasks that stay are outdated, an update that replaces none says so.
+	outdated = outdated || p.service.UpdateStatus == nil && p.postponed() > 0
 	underWay := p.updating() && !p.starting()
 	if !p.begin(outdated) {
 		return
@@ -382,6 +384,9 @@ func (p *planner) finish(filled []*slot, c swarm.UpdateConfig) {
 		if st.Message = p.service.UpdateStatus.Message; !strings.HasPrefix(st.Message, rolledBack) {
 			st.Message = completed("rollback", failures, all)
 		}
+	}
+	if !p.starting() {
+		st.Message += postponedMessage(p.postponed())
 	}
 	p.edit().UpdateStatus = &st
 }

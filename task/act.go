@@ -44,10 +44,15 @@ func (l *loop) begin(e *entry, do action, now time.Time) {
 	e.busy, e.queued, e.cancel = do, nothing, cancel
 	l.workQueues[do].free--
 	r := result{id: e.id, do: do, container: e.container, seen: e.seen}
-	state, a := l.state, e.assignment
+	state, a, files := l.state, e.assignment, l.lostFiles(e, do)
 	l.actions.Go(func() {
 		defer cancel()
-		l.act(ctx, &r, state, a)
+		if files != nil {
+			r.err = l.restoreFiles(ctx, files, r.id, r.container.ID)
+		}
+		if r.err == nil {
+			l.act(ctx, &r, state, a)
+		}
 		r.cut = ctx.Err() != nil
 		l.inbox.put(func(m *messages) { m.results = append(m.results, r) })
 	})
@@ -125,6 +130,9 @@ func (l *loop) finished(r result) {
 	e.again = false
 	if r.cut {
 		return
+	}
+	if r.do == start && !transient(r.err) && l.offlineSince.IsZero() {
+		e.resumes = false // if it does not run now, the managers replace it
 	}
 	if r.err == nil {
 		e.tries, e.retryAt = 0, time.Time{}

@@ -45,6 +45,7 @@ type entry struct {
 	seen      bool // container is up to date since the engine was last connected
 	ran       bool // the container was seen running since the daemon started
 	pulled    bool
+	resumes   bool // it stays, and has not run since the host booted
 
 	busy   action
 	cancel context.CancelFunc // cancels busy
@@ -60,6 +61,7 @@ type entry struct {
 func (e *entry) saw(c *Container, sure bool) {
 	e.container, e.seen = c, sure
 	e.ran = e.ran || c != nil && c.Phase == Running
+	e.resumes = e.resumes && !e.ran
 }
 
 // loop is the only goroutine that accesses the tasks. It only decides: anything that
@@ -76,7 +78,8 @@ type loop struct {
 	actions      sync.WaitGroup
 
 	state     *api.NodeState
-	confirmed bool // state came from the managers, not from the disk
+	confirmed bool           // state came from the managers, not from the disk
+	kept      *api.NodeState // see Worker.Resume; nil once confirmed
 
 	up       bool // the engine is connected
 	outage   outage
@@ -185,7 +188,7 @@ func (l *loop) restore(r *record) {
 // want applies a new state from the managers.
 func (l *loop) want(s *api.NodeState) {
 	old := l.state
-	l.state = s
+	l.state, l.kept = s, nil
 	if !l.confirmed || old == nil || old.ClusterID != s.ClusterID {
 		l.confirmed = true
 		l.markAllDirty()
@@ -402,6 +405,7 @@ func (l *loop) situation(e *entry) situation {
 		host := !e.ran && !c.FinishedAt.IsZero() && c.FinishedAt.Before(l.cfg.Booted)
 		s.cut = host || l.outage.covers(c.FinishedAt)
 	}
+	s.replaced, s.resumes, s.confirmed = l.kept != nil && l.kept.Tasks[e.id] == nil, e.resumes, l.confirmed
 	if e.assignment != nil {
 		s.job = e.assignment.Task.RunsOnce()
 		s.first = e.container != nil && e.container.FinishedAt.Before(e.stopAt)

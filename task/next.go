@@ -80,6 +80,9 @@ type situation struct {
 	lease     lease.State
 
 	offlineSince time.Time // since when no manager is connected to this node; zero while one is
+	replaced     bool      // the host has booted without managers, who do not wait for this task
+	resumes      bool      // see entry
+	confirmed    bool      // the managers have sent a state
 	policy       *swarm.RestartPolicy
 	attempts     int         // consecutive attempts in the slot, as counted by the managers
 	restarts     []time.Time // of the slot, within the policy's window

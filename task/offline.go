@@ -34,9 +34,10 @@ const (
 // restartable reports whether a task's container that ended is to be restarted here if
 // no manager returns. That requires that it was seen running: containers that fail to
 // start are left to the managers. So are jobs: they may run again elsewhere by now. An
-// exclusive task is restarted only while its lease lasts.
+// exclusive task is restarted only while its lease lasts. A task that stays goes on
+// after a reboot even if there are managers.
 func (s situation) restartable() bool {
-	if s.job || !s.mayStart() || s.offlineSince.IsZero() || s.status.State != swarm.TaskStateRunning || s.desired != swarm.TaskStateRunning {
+	if s.job || s.replaced || !s.mayStart() || s.offlineSince.IsZero() && !s.resumes || s.status.State != swarm.TaskStateRunning || s.desired != swarm.TaskStateRunning {
 		return false
 	}
 	p := s.policy
@@ -77,6 +78,12 @@ func (s situation) within(restarts []time.Time) []time.Time {
 
 // restart restarts a container when its delay is over.
 func (s situation) restart(now time.Time) step {
+	switch {
+	case s.offlineSince.IsZero() && s.confirmed:
+		return step{do: start}
+	case s.offlineSince.IsZero():
+		return step{} // the state is on its way, and may stop the task
+	}
 	at := s.offlineSince.Add(offlineGrace)
 	if due := s.ended().Add(s.backOff()); due.After(at) {
 		at = due
@@ -135,7 +142,11 @@ func (s situation) restarted(now time.Time) step {
 	if n > 1 {
 		times = fmt.Sprintf("%d times", n)
 	}
-	st := s.become(swarm.TaskStateRunning, "started again "+times+" while no manager was there", "", now)
+	message := "started again " + times + " while no manager was there"
+	if s.offlineSince.IsZero() {
+		message = "started again after a reboot"
+	}
+	st := s.become(swarm.TaskStateRunning, message, "", now)
 	st.status.Restarts = n
 	if s.window() > 0 {
 		own := append(s.within(s.status.RestartedAt), now.UTC())

@@ -39,6 +39,10 @@ type Config struct {
 	// Leases has those of exclusive tasks, and is run by the Worker. Without it, they never start.
 	Leases *lease.Keeper
 
+	// RestoreFiles writes the secrets and configs of a task's container again, which a start of the
+	// host has lost. Only Resume needs it.
+	RestoreFiles func(ctx context.Context, s *api.NodeState, a *api.Assignment, containerID string) error
+
 	// Booted is when the host booted: containers that ended before were stopped with
 	// it. Zero if unknown.
 	Booted time.Time
@@ -59,6 +63,7 @@ type Worker struct {
 	log         *zap.Logger
 	inbox       *inbox
 	statusStore *statusStore
+	resumed     *api.NodeState // see Resume; Run takes it
 }
 
 // New returns a Worker; Run starts it.
@@ -85,11 +90,16 @@ func (w *Worker) Online(yes bool) {
 	w.inbox.put(func(m *messages) { m.online = &yes })
 }
 
+// Resume passes what the node kept of its tasks that stay, after a reboot. It must be called before
+// Run. Their containers are started again. The others have probably been replaced, and are not.
+func (w *Worker) Resume(s *api.NodeState) { w.resumed = s }
+
 // Run works until ctx ends. It leaves every container as it is: the next Run adopts
 // them.
 func (w *Worker) Run(ctx context.Context) error {
 	l := newLoop(ctx, w)
 	l.restore(w.load())
+	l.resume()
 
 	var wg sync.WaitGroup
 	if leases := w.cfg.Leases; leases != nil {

@@ -204,7 +204,7 @@ func group[K comparable](o Observation, key func(swarm.Task) (K, bool)) map[K]*a
 	for i := range o.Tasks {
 		t := &o.Tasks[i]
 		k, ok := key(*t)
-		if !ok || o.Down[t.NodeID] || order[t.Status.State] == 0 {
+		if !ok || o.Down[t.NodeID] || t.Status.Err == api.StayingError || order[t.Status.State] == 0 {
 			continue
 		}
 		if groups[k] == nil {
@@ -220,6 +220,8 @@ func replicated(o Observation) Frame {
 	if m := o.Service.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
 		want = int(*m.Replicas)
 	}
+	away := staying(o)
+	want = max(0, want-away)
 	slots := group(o, func(t swarm.Task) (int, bool) { return t.Slot, t.DesiredState != swarm.TaskStateRemove })
 	// Slots being removed get no line. After scaling down, they may have lower numbers than the remaining ones, so the
 	// lines are renumbered.
@@ -247,7 +249,20 @@ func replicated(o Observation) Frame {
 		f.Slots = append(f.Slots, a.slot(fmt.Sprintf("%d/%d", i+1, want)))
 	}
 	f.count(o.Service, counted, want)
+	if away > 0 {
+		f.Overall[0] += fmt.Sprintf(", and %d on nodes that are down (%s)", away, api.StayLabel)
+	}
 	return f
+}
+
+// staying counts the tasks that are not replaced while their nodes are down: waiting for them may take days.
+func staying(o Observation) (n int) {
+	for _, t := range o.Tasks {
+		if t.Status.Err == api.StayingError {
+			n++
+		}
+	}
+	return n
 }
 
 func global(o Observation) Frame {

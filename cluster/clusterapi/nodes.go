@@ -91,6 +91,11 @@ func UpdateNode(ctx context.Context, c *control.Control, ref string, version uin
 				return err
 			}
 		}
+		if spec.Labels[api.StayLabel] == "true" {
+			if err := control.LabelsKnown(&tx.View, map[string]string{api.StayLabel: "true"}, n.Spec.Labels); err != nil {
+				return err
+			}
+		}
 		n = api.Clone(n)
 		n.Spec = spec
 		return tx.Put(n)

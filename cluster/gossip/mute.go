@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"shoal/internal/api"
@@ -59,7 +60,7 @@ func (m *Muter) update(muted map[string]bool, hosts map[string]Member) {
 	s := m.state.Load()
 	for id, h := range hosts {
 		switch {
-		case h.Reachability == Unreachable:
+		case h.Reachability == Unreachable, s != nil && s.Peers[id].Down && hasStayingBackend(s, id):
 			set(id, true)
 		case h.Reachability == Unknown, s != nil && s.Peers[id].Down: // no change
 		default:
@@ -72,4 +73,15 @@ func (m *Muter) update(muted map[string]bool, hosts map[string]Member) {
 			delete(muted, id)
 		}
 	}
+}
+
+// hasStayingBackend reports whether a node has backends that the managers leave in place while it is
+// DOWN. Its host may answer although they do not run, as without its engine.
+func hasStayingBackend(s *api.NodeState, nodeID string) bool {
+	for _, e := range s.Endpoints {
+		if slices.ContainsFunc(e.Backends, func(b api.Backend) bool { return b.Stay && b.NodeID == nodeID }) {
+			return true
+		}
+	}
+	return false
 }

@@ -39,3 +39,17 @@ func TestMuter(t *testing.T) {
 		t.Fatalf("after it was removed: %v, %v", told, muted)
 	}
 }
+
+// TestMuterStaying: the backends that stay on a node that is DOWN get no new connections, even if its host answers.
+func TestMuterStaying(t *testing.T) {
+	m, muted := NewMuter(nil, func(string, bool) {}), map[string]bool{}
+	for _, c := range []struct{ down, stay, want bool }{{false, true, false}, {true, false, false}, {true, true, true}, {false, true, false}} {
+		m.Set(&api.NodeState{
+			Peers:     map[string]api.Peer{"a": {Down: c.down}},
+			Endpoints: map[string]*api.Endpoint{"web": {Backends: []api.Backend{{NodeID: "a", Stay: c.stay}}}},
+		})
+		if m.update(muted, map[string]Member{"a": {NodeID: "a", Reachability: DaemonDown}}); muted["a"] != c.want {
+			t.Errorf("%+v: muted is %t", c, muted["a"])
+		}
+	}
+}

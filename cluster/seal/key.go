@@ -32,6 +32,7 @@ const (
 	KindSnapshot     = "snapshot"
 	KindNodeKey      = "node key"
 	KindGossipKeys   = "gossip keys"
+	KindNodeState    = "node state"
 
 	kindDataKey = "data key"
 )

@@ -95,7 +95,7 @@ func revisions(s *api.NodeState) map[string]*api.Revision {
 
 // sameForNode ignores a task's status, because the node itself reported that.
 func sameForNode(a, b *api.Assignment) bool {
-	return a.RegistryAuth == b.RegistryAuth && a.ClusterAuth == b.ClusterAuth && reflect.DeepEqual(a.MountAuths, b.MountAuths) && a.Draining == b.Draining && reflect.DeepEqual(a.AllowFrom, b.AllowFrom) && a.Scope.Equal(b.Scope) && sameTask(a.Task, b.Task)
+	return a.RegistryAuth == b.RegistryAuth && a.ClusterAuth == b.ClusterAuth && reflect.DeepEqual(a.MountAuths, b.MountAuths) && a.Draining == b.Draining && reflect.DeepEqual(a.AllowFrom, b.AllowFrom) && a.Scope.Equal(b.Scope) && a.Stay == b.Stay && sameTask(a.Task, b.Task)
 }
 
 func sameTask(a, b *api.Task) bool {

@@ -22,6 +22,7 @@ type endpoint struct {
 	wakes    bool                      // connections wait for its first task
 	replicas int                       // that the service is to have; 0 if it is not replicated
 	prefer   string                    // the label whose value backends have; see api.PreferLabel
+	stay     string                    // the service's api.StayLabel
 	backends *btree.Map[string, *item] // by task ID
 	networks map[string]int            // of the backends: how many are on each
 	to       audience
@@ -112,7 +113,7 @@ func (e endpoints) refresh(v *store.View, dirty []store.Dirty, all bool, remote 
 			left = append(left, c.was.backends.Keys()...)
 		default:
 			changed := tasks[id]
-			if c.was == nil || c.was.prefer != s.Spec.Labels[api.PreferLabel] {
+			if c.was == nil || c.was.prefer != s.Spec.Labels[api.PreferLabel] || c.was.stay != s.Spec.Labels[api.StayLabel] {
 				for t := range v.Tasks.By(store.ByService, id) {
 					changed = append(changed, t.ID)
 				}
@@ -220,7 +221,7 @@ func (e *endpoint) update(s *api.Service, v *store.View, tasks []string, remote 
 	if !sameHead {
 		next.head, next.headTo, next.wakes, next.prefer = head, headTo, wakes, s.Spec.Labels[api.PreferLabel]
 	}
-	next.replicas = 0
+	next.replicas, next.stay = 0, s.Spec.Labels[api.StayLabel]
 	if m := s.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
 		next.replicas = int(*m.Replicas)
 	}
@@ -243,7 +244,7 @@ func (e *endpoint) update(s *api.Service, v *store.View, tasks []string, remote 
 		next.count(is, 1)
 		changes = append(changes, next.replace(id, was, is))
 	}
-	if sameHead && len(changes) == 0 {
+	if sameHead && len(changes) == 0 && next.stay == e.stay {
 		return e, nil, nil
 	}
 	next.choose(changes, v, remote)
@@ -350,7 +351,7 @@ func headOf(s *api.Service, v *store.View) (head []byte, to audience, wakes bool
 }
 
 func backendItem(t *api.Task, v *store.View, prefer string) *item {
-	b := api.Backend{TaskID: t.ID, NodeID: t.NodeID, Slot: t.Slot, Networks: t.Networks, Hosts: hosts(t, v), Exposed: t.Exposed}
+	b := api.Backend{TaskID: t.ID, NodeID: t.NodeID, Slot: t.Slot, Networks: t.Networks, Hosts: hosts(t, v), Exposed: t.Exposed, Stay: v.Stays(t)}
 	b.Ports, b.BoundPorts = ownPorts(t, v)
 	if l := t.Listening; l != nil && len(l.Closed) > 0 {
 		b.Listening = l

@@ -40,7 +40,7 @@ func wholeEndpoint(s *api.Service, v *store.View) *api.Endpoint {
 	e.Names = names(s, v)
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		if serves(t) {
-			b := api.Backend{TaskID: t.ID, NodeID: t.NodeID, Slot: t.Slot, Networks: t.Networks, Hosts: hosts(t, v)}
+			b := api.Backend{TaskID: t.ID, NodeID: t.NodeID, Slot: t.Slot, Networks: t.Networks, Hosts: hosts(t, v), Stay: v.Stays(t)}
 			b.Ports, _ = ownPorts(t, v)
 			if n, ok := v.Nodes.Get(t.NodeID); ok {
 				b.Zone = n.Label(e.Prefer)
@@ -121,7 +121,7 @@ func drawChange(t *rapid.T, tx *store.Tx) error {
 		n := &api.Node{Meta: api.Meta{ID: pick("node", "n1", "n2", "n3")}, Addr: pick("addr", "192.0.2.1:1", "192.0.2.2:1")}
 		n.Description.Hostname = pick("hostname", "h1", "h2")
 		n.Status.State = swarm.NodeState(pick("state", "ready", "down"))
-		n.Spec.Labels = map[string]string{"zone": pick("zone", "", "east", "west")}
+		n.Spec.Labels = map[string]string{"zone": pick("zone", "", "east", "west"), api.StayLabel: pick("node stays", "false", "true")}
 		n.Description.Engine.Labels = map[string]string{"zone": pick("engine's zone", "north", "south")}
 		o = n
 	case 1:
@@ -138,11 +138,14 @@ func drawChange(t *rapid.T, tx *store.Tx) error {
 			s.Previous.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "a.example/x"}
 			s.SetRegistryAuths(map[string]string{"a.example": pick("login", "", "y"), "b.example": "z"})
 		}
+		if s.Spec.Labels == nil {
+			s.Spec.Labels = map[string]string{}
+		}
 		if label := pick("prefers", "", "node.labels.zone", "engine.labels.zone"); label != "" {
-			if s.Spec.Labels == nil {
-				s.Spec.Labels = map[string]string{}
-			}
 			s.Spec.Labels[api.PreferLabel] = label
+		}
+		if value := pick("stays", "", "true", "false"); value != "" {
+			s.Spec.Labels[api.StayLabel] = value
 		}
 		if rapid.Bool().Draw(t, "publishes") {
 			s.Endpoint.Ports = []swarm.PortConfig{{Protocol: "tcp", TargetPort: 80, PublishedPort: 8080}}

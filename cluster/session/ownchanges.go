@@ -80,10 +80,11 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 				s.of(a.NodeID).all = true
 			}
 		case api.KindService:
-			// Of a service, nodes only get the credentials, whom it accepts, and its scope.
+			// Of a service, nodes only get the credentials, whom it accepts, its scope, and whether its tasks stay.
 			old, had := d.Old.(*api.Service)
 			now, has := v.Services.Get(d.ID)
-			if had && has && maps.Equal(old.AuthsByRegistry(), now.AuthsByRegistry()) && old.Spec.Labels[api.AllowFromLabel] == now.Spec.Labels[api.AllowFromLabel] && old.Scope().Equal(now.Scope()) {
+			if had && has && maps.Equal(old.AuthsByRegistry(), now.AuthsByRegistry()) && old.Spec.Labels[api.AllowFromLabel] == now.Spec.Labels[api.AllowFromLabel] && old.Scope().Equal(now.Scope()) &&
+				old.Spec.Labels[api.StayLabel] == now.Spec.Labels[api.StayLabel] {
 				continue
 			}
 			for t := range v.Tasks.By(store.ByService, d.ID) {

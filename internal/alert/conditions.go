@@ -221,7 +221,7 @@ func (f facts) ofNode(n *api.Node) (all []condition) {
 	// A drained node is being worked on.
 	if n.Status.State == swarm.NodeStateDown && n.Status.Message != control.NodeLeft {
 		all = append(all, condition{
-			Alert: alert(kindNode, name, "node "+name+" is down", n.Status.Message, "node ls"),
+			Alert: alert(kindNode, name, "node "+name+" is down", f.whyDown(n), "node ls"),
 			grace: nodeGrace, lingers: n.Spec.Availability == swarm.NodeAvailabilityDrain,
 		})
 	}
@@ -230,6 +230,21 @@ func (f facts) ofNode(n *api.Node) (all []condition) {
 		all = append(all, condition{Alert: alert(kindDisk, name, "the disk of node "+name+" is nearly full", why, "df"), lingers: disk.Full() < diskFull})
 	}
 	return all
+}
+
+// whyDown returns why a node is DOWN, and which services get no replacement for their tasks there.
+func (f facts) whyDown(n *api.Node) string {
+	var names []string
+	for t := range f.view.Tasks.By(store.ByNode, n.ID) {
+		if s, ok := f.view.Services.Get(t.ServiceID); ok && f.view.StaysOnDownNode(t) {
+			names = append(names, s.Spec.Name)
+		}
+	}
+	if len(names) == 0 {
+		return n.Status.Message
+	}
+	slices.Sort(names)
+	return fmt.Sprintf("%s; tasks that are not replaced (%s): %s", n.Status.Message, api.StayLabel, strings.Join(slices.Compact(names), ", "))
 }
 
 func (f facts) ofVolume(v api.VolumeStatus) (all []condition) {

@@ -130,6 +130,19 @@ func (w *world) task(s *api.Service, id string, state swarm.TaskState, failures 
 
 const down, ready, active = swarm.NodeStateDown, swarm.NodeStateReady, swarm.NodeAvailabilityActive
 
+// TestStayingTasks: the alert of a node names the services that get no replacement.
+func TestStayingTasks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.Upgraded("node1", true)
+		s := w.Create(controltest.Spec("till", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.StayLabel: "true"} }))
+		w.task(s, "t", swarm.TaskStateRunning, 0, "")
+		w.node("node1", down, active)
+		if got := w.expect(time.Minute, "+node node1"); !strings.Contains(fmt.Sprint(got), "not replaced (shoal.stay): till") {
+			t.Errorf("%+v", got)
+		}
+	})
+}
+
 // TestNodes: a short outage and maintenance are nobody's business, and a node that comes and goes is one alert,
 // whichever manager leads.
 func TestNodes(t *testing.T) {

@@ -199,6 +199,12 @@ var KnownSettings = []Setting{
 		Tasks:   Replaced, Log: LogValue, Older: "reject its tasks",
 	},
 	{
+		Label: StayLabel, Value: "true or false",
+		Meaning: "running tasks are not replaced while their node is down, and it serves them alone, also after a reboot; without it, the node's label of this name counts",
+		read:    func(v string, _ *Settings) error { _, err := settingBool(v); return err },
+		Log:     LogValue, Older: "replace the tasks of a node that is down if it led",
+	},
+	{
 		Label: ReadyLabel, Value: "port or start",
 		Meaning: "when a task without a health check gets traffic: once it accepts connections on its published ports, or as soon as it has started",
 		read:    func(v string, s *Settings) (err error) { s.SkipPortCheck, err = readReady(v); return err },

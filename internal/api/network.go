@@ -222,6 +222,7 @@ type Backend struct {
 	Listening *Listening `json:",omitempty"`
 	// Zone is its node's value of the label in Prefer.
 	Zone string `json:",omitempty"`
+	Stay bool   `json:",omitempty"` // see Stays
 }
 
 // Peer is another node, with what this one needs to know about it.

@@ -28,7 +28,7 @@ type NodeState struct {
 	GossipKeys [][]byte               // the first one encrypts, all decrypt
 	Remotes    map[string]*Remote     // by task ID: tasks on other nodes that are on Networks
 	Peers      map[string]Peer        // by node ID, without this node
-	Files      map[string]*File       // by file ID: the secrets and configs of Tasks; never to be written to disk
+	Files      map[string]*File       // by file ID: the secrets and configs of Tasks; written to disk only for tasks that stay
 	Pieces     map[string]*Chunk      // by chunk ID: the data of Files
 	Trust      *Trust                 // nil if not received yet
 
@@ -68,6 +68,7 @@ type Assignment struct {
 	// only where that is unknown, never in the state of a node.
 	AllowFrom *string `json:",omitempty"`
 	Scope     *Scope  `json:",omitempty"` // of the service
+	Stay      bool    `json:",omitempty"` // see Stays
 }
 
 // TaskReport is what a node observed of one of its tasks.

@@ -219,4 +219,4 @@ func (d description) file(v *store.View, was, is api.Object) (description, bool)
 }
 
 // NodeLeft is the status message of a node that left.
-const NodeLeft = "the node left the swarm"
+const NodeLeft = api.NodeLeft

@@ -90,6 +90,11 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 	if what := newStackObjects(v); what != "" && !slices.Contains(features, api.FeatureStacks) {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has " + what + ", a feature which " + remedy)
 	}
+	for n := range v.Nodes.All() {
+		if n.Stays() && !slices.Contains(features, api.FeatureLabels) {
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("node %s has a label %s, which %s", NodeName(v, n.ID), api.StayLabel, remedy))
+		}
+	}
 	for s := range v.Services.All() {
 		if l := api.UnknownLabel(s.Spec.Labels, features); l != nil {
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s has a label %s, which %s", s.Spec.Name, l.Label, remedy))

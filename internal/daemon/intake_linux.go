@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/membership"
 	"shoal/internal/api"
 	"shoal/task/images"
+	"shoal/task/stay"
 )
 
 // intake passes the desired state from the managers to the parts of this node, in
@@ -28,6 +29,7 @@ type intake struct {
 	local   *local
 	muter   *gossip.Muter
 	images  *images.Source
+	keeper  *stay.Keeper
 	heard   chan struct{} // closed when the first state arrives
 	once    sync.Once
 	took    prometheus.Histogram
@@ -40,6 +42,7 @@ type intake struct {
 func (in *intake) apply(ctx context.Context, s *api.NodeState) error {
 	start := time.Now()
 	defer func() { in.took.Observe(time.Since(start).Seconds()) }()
+	in.keeper.Set(s) // first: it waits for resume, and prevents a later one
 	in.state.Store(s)
 	in.local.nodenet.SetState(s, in.plan.Record.Get().Epoch)
 	if len(s.GossipKeys) > 0 {
@@ -50,6 +53,23 @@ func (in *intake) apply(ctx context.Context, s *api.NodeState) error {
 	in.peers.hosts.Refresh()
 	in.renewer.Set(s.Trust)
 	in.local.floating.Set(s)
+	served := in.serve(ctx, s)
+	in.images.SetLimit(s.ImageLimit)
+	in.local.worker.Set(s)
+	in.once.Do(func() { close(in.heard) })
+	in.note(s)
+	return served
+}
+
+// resume applies the state that this node kept, while no manager answers.
+func (in *intake) resume(ctx context.Context, s *api.NodeState) {
+	in.state.Store(s)
+	in.peers.hosts.Refresh()
+	_ = in.serve(ctx, s) // it has logged the error, and the mesh retries
+}
+
+// serve passes a state to the parts that lead clients to tasks. It returns the mesh's error.
+func (in *intake) serve(ctx context.Context, s *api.NodeState) error {
 	// Errors at the end of the daemon are not reported: the next run starts with the
 	// complete state.
 	if err := in.local.net.Set(ctx, s); err != nil && ctx.Err() == nil {
@@ -65,10 +85,6 @@ func (in *intake) apply(ctx context.Context, s *api.NodeState) error {
 	in.local.nameServer.Set(s)
 	in.local.inUse.Set(s)
 	in.muter.Set(s)
-	in.images.SetLimit(s.ImageLimit)
-	in.local.worker.Set(s)
-	in.once.Do(func() { close(in.heard) })
-	in.note(s)
 	return served
 }
 

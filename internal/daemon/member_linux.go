@@ -121,6 +121,8 @@ func (h *host) newMember(plan membership.Plan) *member {
 		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Volumes: data, Builder: builds, Log: log,
 	}
 	in := &intake{plan: plan, state: state, peers: c, renewer: renewer, local: l, muter: muter, heard: heard, took: h.metrics.Apply, log: log}
+	keeper := h.newStayKeeper(plan, l, c.client.AskLeader)
+	in.keeper = keeper
 	client := session.NewClient(session.ClientConfig{
 		Leader: c.client.LeaderTransport, Moved: c.managers.Moved, Apply: in.apply, Outbox: outbox, Online: func(yes bool) { l.online(yes); outside.Online(yes) }, Follow: followedEpoch.Follow, Lost: c.client.LeaderLost, Link: c.client.LeaderLink, Log: log,
 		Methods: engine.Methods(), StreamMethods: engine.StreamMethods(),
@@ -150,7 +152,10 @@ func (h *host) newMember(plan membership.Plan) *member {
 		func(ctx context.Context) error { return engine.WatchPorts(ctx, outbox.HeldPorts) },
 		func(ctx context.Context) error { return h.mesh.forwardAsked(ctx, outbox.Wake) },
 		func(ctx context.Context) error { return h.mesh.reportClients(ctx, state.Load, outbox.Clients) },
-		func(ctx context.Context) error { return h.certificates.run(ctx, c.client.AskLeader) },
+		func(ctx context.Context) error {
+			return h.certificates.run(ctx, orKeptCertificate(c.client.AskLeader, keeper, l.session.up.Load))
+		},
+		func(ctx context.Context) error { return keeper.Run(ctx, in.resume) },
 		func(ctx context.Context) error { return h.browsers.join(ctx, c.client) },
 		func(ctx context.Context) error { return h.journal.Run(ctx, passJournal(c.client.AskLeader)) },
 		func(ctx context.Context) error { return c.hosts.Run(ctx, c.node.Port) },
@@ -159,7 +164,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	if m != nil {
 		parts.Manager, work = m.Manager, append(work, m.run, m.followUnderlay(l.nodenet, c, id))
 	}
-	return &member{parts: parts, local: l, peers: c, manager: m, facts: facts, renewer: renewer, work: work}
+	return &member{parts: parts, local: l, peers: c, manager: m, facts: facts, renewer: renewer, keeper: keeper, work: work}
 }
 
 // peers contains what a node knows of other nodes, and its connections to them.
@@ -305,7 +310,7 @@ func (h *host) newLocal(id membership.Identity, state func() *api.NodeState, ask
 	executor = volume.Executor{Executor: executor, Engine: h.engine}
 	l.worker = task.New(task.Config{
 		Executor: startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started}, Report: reportTo(l.usage.Report, outbox.Report), StateDir: workerDir(h.cfg.DataDir), Log: h.log, Booted: booted(time.Now()),
-		Leases: lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
+		RestoreFiles: h.engine.RestoreFiles, Leases: lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
 	})
 	l.worker.Online(false) // until a session starts
 	return l

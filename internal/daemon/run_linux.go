@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/membership"
 	"shoal/internal/doctor/collect"
+	"shoal/task/stay"
 )
 
 // member is a node in a cluster. It implements membership.Member.
@@ -24,6 +25,7 @@ type member struct {
 	manager *manager      // nil on a worker, and while locked
 	facts   *collect.Node // nil while locked
 	renewer *ca.Renewer   // nil while locked
+	keeper  *stay.Keeper  // nil while locked
 	work    []func(context.Context) error
 }
 
@@ -58,6 +60,9 @@ func (m *member) Run(ctx context.Context) (err error) {
 		var release func()
 		ctx, release = m.manager.UntilTransferred(ctx)
 		defer release()
+	}
+	if m.keeper != nil {
+		m.worker.Resume(m.keeper.Load())
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, run := range m.work {

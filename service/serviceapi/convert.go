@@ -76,6 +76,9 @@ func dockerTask(v *store.View, t *api.Task) swarm.Task {
 		DesiredState: desiredState(t),
 	}
 	out.GenericResources = t.Generic
+	if v.StaysOnDownNode(t) {
+		out.Status.Err = api.StayingError
+	}
 	if t.OneOff != nil {
 		out.Labels[api.OneOffLabel] = string(t.OneOff.Kind)
 	}

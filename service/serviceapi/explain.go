@@ -49,7 +49,7 @@ func explainService(c *control.Control, v *store.View, s *api.Service) (api.Expl
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		switch {
 		case !scheduler.Wanted(t) || t.OneOff != nil || t.Status.State == swarm.TaskStateComplete && t.Iteration != nil:
-		case t.Status.State == swarm.TaskStateRunning:
+		case t.Status.State == swarm.TaskStateRunning && !v.StaysOnDownNode(t):
 			e.Running++
 			if t.Revision != s.Revision {
 				e.Outdated++
@@ -150,6 +150,9 @@ func taskReason(v *store.View, t *api.Task) api.TaskReason {
 	if r.Why == "" {
 		r.Why = t.Status.Message
 	}
+	if v.StaysOnDownNode(t) {
+		r.Why = stayReason(v, t)
+	}
 	if no := whyNotRestarted(v, t); no != "" {
 		r.Why += "; not tried again: " + no
 	}
@@ -157,6 +160,11 @@ func taskReason(v *store.View, t *api.Task) api.TaskReason {
 		r.Node = n.Description.Hostname
 	}
 	return r
+}
+
+// stayReason says why a task on a node that is DOWN has no replacement, and how to get one.
+func stayReason(v *store.View, t *api.Task) string {
+	return fmt.Sprintf("its node %[1]s is down, where it may still run: it stays there (%s); 'shoal node update --availability drain %[1]s' replaces it", control.NodeName(v, t.NodeID), api.StayLabel)
 }
 
 // whyNotRestarted returns why a task that ended has no replacement: its restart policy

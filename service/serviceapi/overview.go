@@ -124,6 +124,8 @@ func severity(c api.Condition) int {
 func taskCondition(v *store.View, t *api.Task) (api.Condition, string) {
 	s := t.Status
 	switch {
+	case v.StaysOnDownNode(t):
+		return api.Waiting, stayReason(v, t)
 	case s.State == swarm.TaskStateRunning && t.Unhealthy:
 		return api.Failing, cmp.Or(s.Err, "its health check fails")
 	case s.State == swarm.TaskStateRunning:

@@ -77,10 +77,10 @@ func taskFits(v *store.View, t *api.Task, f filters.Args) bool {
 }
 
 // upToDate reports whether a task has its service's current revision, and belongs to
-// the current run of a job.
+// the current run of a job. One that stays on a node that is DOWN counts, too: no update waits for it.
 func upToDate(v *store.View, t *api.Task) bool {
 	s, ok := v.Services.Get(t.ServiceID)
-	return ok && s.Revision == t.Revision && (t.Iteration == nil || specs.InRun(s, t))
+	return ok && s.Revision == t.Revision && (t.Iteration == nil || specs.InRun(s, t)) || v.StaysOnDownNode(t)
 }
 
 // Task returns a task by ID, name or prefix of the ID.

@@ -179,12 +179,7 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 // mountFiles adds the task's secrets and configs to a container's mounts, and a resolv.conf
 // if it needs one. labelled are the stores whose files need the container's SELinux label.
 func (e *Executor) mountFiles(ctx context.Context, c *client.Client, s *api.NodeState, a *api.Assignment, host *container.HostConfig) (labelled []*fileStore, err error) {
-	values := api.PlaceholdersOf(&a.Revision.Spec, a.Task, s.Node)
-	spec, err := values.Fill(a.Revision.Spec.TaskTemplate.ContainerSpec)
-	if err != nil {
-		return nil, refuse("%s", oneLine(err.Error()))
-	}
-	files, err := compileFiles(s, a, spec, values)
+	spec, files, err := filesOf(s, a)
 	if err != nil {
 		return nil, err
 	}

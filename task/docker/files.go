@@ -20,7 +20,7 @@ import (
 // task, and each of its files is mounted into the task's container. They exist for as
 // long as the container, so that it can be restarted at any time, even without a
 // daemon. After a reboot they are gone: the container cannot start, and its task is
-// replaced.
+// replaced, unless RestoreFiles gets them from a state that the node kept.
 
 // file is a secret or config as it appears in a container.
 type file struct {

@@ -1,0 +1,131 @@
+package e2e
+
+import (
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/seal"
+	"shoal/internal/test/testbed"
+	"shoal/task/stay"
+)
+
+// powerCycle ends everything on a host, removes what shoal has put into its kernel, and boots it.
+func powerCycle(t *testing.T, h *testbed.Host) {
+	t.Helper()
+	if err := h.Crash(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	testbed.Must(t, h.Run(t.Context(), "sh", "-ec", `nft flush ruleset
+		for l in $(ip -o link | grep -oE ': (shl|shoal)[^:@]*' | cut -c3-); do ip link del $l 2>/dev/null || ! ip link show $l; done
+		for p in $(ip rule | cut -d: -f1 | grep -vE '^(0|32766|32767)$'); do ip rule del pref $p; done
+		ip route del local 169.254.1.1 dev lo table local`))
+	if err := h.Boot(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestSiteWorksAlone cuts two workers off from their manager. One of them reboots, and serves its clients
+// with the same containers as before. When the link is back, it gets the update that it has missed.
+func TestSiteWorksAlone(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 2)
+	siteWorksAlone(t, bed, bed.Host(0).LinkDown, bed.Host(0).LinkUp)
+}
+
+// siteWorksAlone needs a manager and two workers, which cut separates.
+func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error) {
+	m, edge, peer := bed.Host(0), bed.Host(1), bed.Host(2)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(testbed.Must(t, m.Shoal("http", "ca"))))
+	testbed.Must(t, m.Shoal("network", "create", "--driver", "overlay", "shop"))
+	testbed.Must(t, m.Shoal("network", "create", "--driver", "overlay", "--opt", "encrypted", "closed"))
+	testbed.Must(t, m.Shoal("node", "update", "--label-add", "shoal.stay=true", peer.Name))
+	pipe(t, m, canary, "secret", "create", "key", "-")
+	start := func(name string, on *testbed.Host, args ...string) {
+		create(t, m, append(append([]string{"--detach", "--name", name, "--constraint", "node.hostname==" + on.Name}, args...), testbed.WebV1)...)
+	}
+	start("till", edge, "--network", "shop", "--network", "closed", "--secret", "key", "--publish", "8080:80", "--label", "shoal.http=till.test")
+	start("db", peer, "--network", "shop")
+	start("other", edge)
+	testbed.Eventually(t, patience, running(t, m, "till", 1))
+	// The label reaches a task that runs already.
+	till := tasks(t, m, "till")[0]
+	update(t, m, "--detach", "--label-add", "shoal.stay=true", "till")
+	testbed.Eventually(t, patience, running(t, m, "db", 1))
+	testbed.Eventually(t, patience, running(t, m, "other", 1))
+	before, other := ids(t, m, "till"), containerOf(tasks(t, m, "other")[0])
+	owner := seal.Owner{NodeID: till.NodeID, ClusterID: strings.TrimSpace(testbed.Must(t, m.Docker("info", "--format", "{{.Swarm.Cluster.ID}}")))}
+	kept := filepath.Join(edge.DataDir(), "worker", "stay")
+	testbed.Eventually(t, patience, func() error { return keeps(edge, owner, "till.test", tasks(t, m, "db")[0].ID) })
+
+	serves := func() error {
+		for _, h := range []*testbed.Host{edge, peer} {
+			if a, err := peer.Get(url(h, "8080")); err != nil || a.Version != "v1" {
+				return fmt.Errorf("port of %s: %+v, %v", h.Name, a, err)
+			}
+		}
+		for _, name := range []string{"db", "till.closed"} {
+			if _, err := inside(edge, containerOf(till), "get", "http://"+name+"/"); err != nil {
+				return err
+			}
+		}
+		if r := edge.Exec(t.Context(), nil, containerOf(till), "cat", "/run/secrets/key"); r.Stdout != canary {
+			return fmt.Errorf("secret: %+v", r)
+		}
+		return nil
+	}
+	testbed.Eventually(t, patience, serves)
+
+	if err := cut(); err != nil {
+		t.Fatal(err)
+	}
+	says(t, m, "till", "Running", "its node is down")
+	powerCycle(t, edge)
+	contains(t, testbed.Must(t, m.Shoal("service", "ls", "--format", "{{.Name}} {{.Replicas}}")), "till 0/1")
+	contains(t, testbed.Must(t, m.Shoal("service", "update", "--no-resolve-image", "--update-monitor", "1s", "--image", testbed.WebV2, "db")), "1 on nodes that are down")
+	testbed.Eventually(t, patience, serves)
+	if status, text, _ := page(t, browser(t, peer, edge, roots, false), "https://till.test/"); status != http.StatusOK {
+		t.Errorf("the route: %d %s", status, text)
+	}
+	if inspect(t, edge, other).State.Running {
+		t.Error("a task that does not stay came back")
+	}
+
+	if err := connect(); err != nil {
+		t.Fatal(err)
+	}
+	testbed.Eventually(t, patience, func() error {
+		if rep, err := inside(edge, containerOf(till), "get", "http://db/"); err != nil || rep.Version != "v2" {
+			return fmt.Errorf("db: %+v, %v", rep, err)
+		}
+		_, err := m.Get(url(m, "8080"))
+		return err
+	})
+	if now := ids(t, m, "till"); !maps.Equal(now, before) {
+		t.Errorf("tasks and containers were %v, and are %v", before, now)
+	}
+	testbed.Must(t, edge.Shoal("swarm", "leave"))
+	if _, err := os.Stat(kept); !os.IsNotExist(err) {
+		t.Errorf("the kept state after leaving: %v", err)
+	}
+}
+
+// keeps returns an error unless a worker's disk has the certificate of a name, and the route to a task.
+func keeps(h *testbed.Host, owner seal.Owner, name, taskID string) error {
+	k := stay.New(stay.Config{Log: zap.NewNop(), Disk: stay.Disk{
+		Path: filepath.Join(h.DataDir(), "worker/stay"), KeyPath: filepath.Join(h.DataDir(), "tls/stay.key"), Owner: owner,
+	}})
+	s := k.Load()
+	if _, ok := k.Certificate(name); !ok || s.Remotes[taskID] == nil {
+		return fmt.Errorf("%s has not kept all yet: %+v", h.Name, s)
+	}
+	return nil
+}

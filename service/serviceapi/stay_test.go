@@ -1,0 +1,61 @@
+package serviceapi_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/clusterapi"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/internal/control/controltest"
+	"shoal/service/serviceapi"
+)
+
+// TestStayingTaskIsShown: lists and explanations say why it has no replacement, also after an update.
+func TestStayingTaskIsShown(t *testing.T) {
+	w := controltest.New(t)
+	w.Upgraded("node1", true)
+	s := w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.StayLabel: "true"} }))
+	edge := &api.Node{Meta: api.Meta{ID: "e"}, Features: api.Features(), Status: swarm.NodeStatus{State: swarm.NodeStateDown}}
+	edge.Description.Hostname = "shop"
+	w.Put(edge, &api.Task{
+		Meta: api.Meta{ID: "t"}, ServiceID: s.ID, Revision: s.Revision, Slot: 1, NodeID: "e",
+		DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning},
+	})
+	w.Change(s.ID, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
+
+	tasks, err := serviceapi.Tasks(w.Control, filters.NewArgs(filters.Arg("_up-to-date", "true")))
+	if err != nil || len(tasks) != 1 || tasks[0].Status.Err != api.StayingError {
+		t.Errorf("tasks %+v, %v", tasks, err)
+	}
+	e, err := serviceapi.Explain(w.Control, "web")
+	if err != nil || e.Running != 0 || len(e.Tasks) != 1 || !strings.Contains(e.Tasks[0].Why, "--availability drain shop") {
+		t.Fatalf("explanation %+v, %v", e, err)
+	}
+	o, err := serviceapi.Overview(w.Control, "web")
+	if err != nil || o.Services[0].Running != 0 || o.Services[0].Condition != api.Waiting || o.Services[0].Why != e.Tasks[0].Why {
+		t.Errorf("overview %+v, %v", o.Services, err)
+	}
+}
+
+// TestStayNeedsUpgradedNodes: a leader of the last release would replace the tasks.
+func TestStayNeedsUpgradedNodes(t *testing.T) {
+	w := controltest.New(t)
+	label := func() error {
+		n, _ := w.View().Nodes.Get("node1")
+		spec := n.Spec
+		spec.Labels = map[string]string{api.StayLabel: "true"}
+		return clusterapi.UpdateNode(t.Context(), w.Control, n.ID, n.Version, spec)
+	}
+	w.Upgraded("node1", false)
+	controltest.WantError(t, label(), errdefs.IsFailedPrecondition, "label shoal.stay: node n1 runs an older version")
+	w.Upgraded("node1", true)
+	if err := label(); err != nil {
+		t.Fatal(err)
+	}
+	controltest.WantError(t, control.LabelsKnownTo(w.View(), nil, "it does not know"), errdefs.IsFailedPrecondition, "node n1 has a label shoal.stay")
+}

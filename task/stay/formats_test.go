@@ -1,0 +1,9 @@
+package stay
+
+import (
+	"testing"
+
+	"shoal/internal/test/golden"
+)
+
+func TestFormats(t *testing.T) { golden.Check(t, map[string]any{"record": new(record)}) }

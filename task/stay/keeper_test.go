@@ -1,0 +1,225 @@
+package stay
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"shoal/cluster/seal"
+	"shoal/internal/api"
+)
+
+// node runs one Keeper after the other on the same disk.
+type node struct {
+	*Keeper
+	t      *testing.T
+	disk   Disk
+	logs   *observer.ObservedLogs
+	stop   func()
+	loaded *api.NodeState
+
+	mu      sync.Mutex
+	applied *api.NodeState
+	leader  func(name string) (Certificate, bool, error)
+}
+
+func onNode(t *testing.T, story func(n *node)) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		n := &node{t: t, stop: func() {}, disk: Disk{
+			Path: filepath.Join(dir, "worker/stay"), KeyPath: filepath.Join(dir, "tls/stay.key"), Marker: filepath.Join(dir, "run/stay"),
+			Owner: seal.Owner{ClusterID: "c", NodeID: "here"},
+		}}
+		n.answer(Certificate{Chain: "first", Key: "private-key"}, true, nil)
+		n.restart()
+		defer func() { n.stop() }()
+		story(n)
+	})
+}
+
+func (n *node) answer(c Certificate, lasting bool, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.leader = func(string) (Certificate, bool, error) { return c, lasting, err }
+}
+
+func (n *node) restart() {
+	n.stop()
+	core, logs := observer.New(zap.WarnLevel)
+	k := New(Config{Disk: n.disk, Log: zap.New(core), Certificate: func(_ context.Context, name string) (Certificate, bool, error) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.leader(name)
+	}})
+	n.Keeper, n.logs, n.loaded, n.applied = k, logs, k.Load(), nil
+	ctx, cancel := context.WithCancel(n.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		_ = k.Run(ctx, func(_ context.Context, s *api.NodeState) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.applied = s
+		})
+	})
+	n.stop = func() { cancel(); running.Wait() }
+}
+
+func (n *node) reboot() {
+	n.stop()
+	if err := os.RemoveAll(n.disk.Marker); err != nil {
+		n.t.Fatal(err)
+	}
+	n.restart()
+}
+
+// after lets time pass, and returns the state that was applied.
+func (n *node) after(d time.Duration) *api.NodeState {
+	time.Sleep(d)
+	synctest.Wait()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.applied
+}
+
+// file returns the state's file. Each write seals it with another nonce.
+func (n *node) file() []byte {
+	raw, err := os.ReadFile(n.disk.Path)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		n.t.Fatal(err)
+	}
+	return raw
+}
+
+func (n *node) expectCertificate(chain string) {
+	n.t.Helper()
+	if c, _ := n.Certificate("till.test"); c.Chain != chain {
+		n.t.Errorf("certificate %q, want %q", c.Chain, chain)
+	}
+}
+
+func TestResume(t *testing.T) {
+	onNode(t, func(n *node) {
+		n.Set(state())
+		n.after(time.Minute)
+		for _, text := range []string{secret, base64.StdEncoding.EncodeToString([]byte(secret)), "private-key"} {
+			if raw := n.file(); raw == nil || bytes.Contains(raw, []byte(text)) {
+				t.Errorf("the file is missing, or shows %s", text)
+			}
+		}
+		n.restart()
+		if n.after(time.Minute) != nil || n.loaded != nil {
+			t.Error("a restart of the daemon replaced the kernel's state")
+		}
+		for range 2 { // a second reboot finds the same
+			n.reboot()
+			if n.loaded == nil || n.after(resumeAfter-time.Second) != nil {
+				t.Fatal("nothing was loaded, or the managers had no time")
+			}
+			if s := n.after(time.Second); s == nil || string(s.Pieces["till"].Data) != secret {
+				t.Fatalf("applied %+v", s)
+			}
+			n.expectCertificate("first")
+		}
+		n.reboot()
+		n.Set(state())
+		if n.after(time.Minute) != nil {
+			t.Error("the kept state was applied after one from the managers")
+		}
+	})
+}
+
+// TestWrites: only changes that matter are written, and a node that does not ask for it has no files.
+func TestWrites(t *testing.T) {
+	onNode(t, func(n *node) {
+		none := state()
+		delete(none.Tasks, "till@here")
+		nothing := func() {
+			t.Helper()
+			n.Set(none)
+			n.after(time.Minute)
+			if files, _ := filepath.Glob(filepath.Join(filepath.Dir(n.disk.Path), "../*/*")); len(files) > 0 {
+				t.Errorf("there are files: %v", files)
+			}
+			n.expectCertificate("")
+		}
+		nothing()
+		n.Set(state())
+		n.after(time.Minute)
+		first := n.file()
+		s := state()
+		s.Index, s.Node.Version, s.Peers["peer"], s.Endpoints["web"].Backends = 8, 8, api.Peer{NodeID: "peer"}, nil
+		n.Set(s)
+		if n.after(24 * time.Hour); !bytes.Equal(first, n.file()) {
+			t.Error("the file was written without a change")
+		}
+		nothing()
+
+		n.Set(none)
+		n.after(0)
+		n.Set(state()) // during the pause
+		n.reboot()
+		if n.loaded == nil {
+			t.Error("the last change before a shutdown is lost")
+		}
+	})
+}
+
+func TestCertificatesFollow(t *testing.T) {
+	onNode(t, func(n *node) {
+		n.answer(Certificate{Chain: "provisional"}, false, nil)
+		n.Set(state())
+		n.after(time.Second)
+		n.expectCertificate("provisional")
+		n.answer(Certificate{Chain: "ordered"}, true, nil)
+		n.after(time.Minute)
+		n.expectCertificate("ordered")
+		n.answer(Certificate{}, false, errdefs.ErrUnavailable)
+		n.after(3 * refreshEvery)
+		n.expectCertificate("ordered")
+		n.answer(Certificate{Chain: "renewed"}, true, nil)
+		n.after(time.Minute)
+		n.reboot()
+		n.expectCertificate("renewed")
+	})
+}
+
+// TestDamage: the node warns, waits for the managers, and then keeps their state again.
+func TestDamage(t *testing.T) {
+	for name, damage := range map[string]func(n *node) error{
+		"half a file": func(n *node) error { return os.Truncate(n.disk.Path, int64(len(n.file())/2)) },
+		"empty file":  func(n *node) error { return os.Truncate(n.disk.Path, 0) },
+		"no key":      func(n *node) error { return os.Remove(n.disk.KeyPath) },
+		"damaged key": func(n *node) error { return os.Truncate(n.disk.KeyPath, 5) },
+		"promoted":    func(n *node) error { n.disk.Key = seal.NewKey(n.disk.Owner); return nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onNode(t, func(n *node) {
+				n.Set(state())
+				n.after(time.Minute)
+				if err := damage(n); err != nil {
+					t.Fatal(err)
+				}
+				n.reboot()
+				if n.after(time.Minute) != nil || n.logs.FilterMessageSnippet("cannot read the kept state").Len() != 1 {
+					t.Fatalf("a state was applied, or there is no warning: %v", n.logs.All())
+				}
+				n.Set(state())
+				n.after(time.Minute)
+				if n.reboot(); n.loaded == nil {
+					t.Errorf("nothing is kept any more: %v", n.logs.All())
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,91 @@
+package stay
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+)
+
+const secret = "the-password-of-the-till"
+
+// state has a service till that stays, here and on a peer, a service web that does not, and a service
+// far that stays on the peer.
+func state() *api.NodeState {
+	closed := &api.Network{}
+	closed.Spec.DriverConfiguration = &swarm.Driver{Options: map[string]string{api.OptionEncrypted: ""}}
+	s := &api.NodeState{
+		Index: 7, ClusterID: "c", Node: &api.Node{Meta: api.Meta{ID: "here", Version: 7}},
+		Networks:   map[string]*api.Network{"open": {}, "closed": closed},
+		Peers:      map[string]api.Peer{"peer": {NodeID: "peer", Down: true}},
+		GossipKeys: [][]byte{{1}}, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.9/24")},
+		Tasks: map[string]*api.Assignment{}, Endpoints: map[string]*api.Endpoint{}, Remotes: map[string]*api.Remote{},
+		Files: map[string]*api.File{}, Pieces: map[string]*api.Chunk{},
+	}
+	on := []api.Attachment{{NetworkID: "open"}, {NetworkID: "closed"}}
+	add := func(service, node string, stay bool) {
+		id := service + "@" + node
+		if s.Endpoints[service] == nil {
+			s.Endpoints[service] = &api.Endpoint{ServiceID: service, ServiceName: service, HTTP: map[string]string{api.HTTPLabel: service + ".test"}}
+		}
+		e := s.Endpoints[service]
+		e.Backends = append(e.Backends, api.Backend{TaskID: id, NodeID: node, Networks: on, Stay: stay})
+		if node != "here" {
+			s.Remotes[id] = &api.Remote{TaskID: id, NodeID: node, Networks: on}
+			return
+		}
+		r := &api.Revision{}
+		r.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Secrets: []*swarm.SecretReference{{SecretID: service}}}
+		t := &api.Task{Meta: api.Meta{ID: id}, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
+		s.Tasks[id] = &api.Assignment{Task: t, Revision: r, Stay: stay, RegistryAuth: "a", ClusterAuth: "b", MountAuths: map[string][]string{"r": {"c"}}}
+		s.Files[service], s.Pieces[service] = &api.File{Pieces: []string{service}}, &api.Chunk{Data: []byte(secret)}
+	}
+	add("till", "here", true)
+	add("till", "peer", true)
+	add("web", "here", false)
+	add("web", "peer", false)
+	add("far", "peer", true)
+	return s
+}
+
+func expectKeys[V any](t *testing.T, what string, m map[string]V, want ...string) {
+	t.Helper()
+	if got := slices.Sorted(maps.Keys(m)); !slices.Equal(got, want) {
+		t.Errorf("%s: %v, want %v", what, got, want)
+	}
+}
+
+func TestSelect(t *testing.T) {
+	all := state()
+	s := Select(all)
+	expectKeys(t, "tasks", s.Tasks, "till@here")
+	expectKeys(t, "files", s.Files, "till")
+	expectKeys(t, "chunks", s.Pieces, "till")
+	expectKeys(t, "remotes", s.Remotes, "far@peer", "till@peer")
+	expectKeys(t, "endpoints", s.Endpoints, "far", "till", "web")
+	if a := s.Tasks["till@here"]; a.RegistryAuth+a.ClusterAuth != "" || a.MountAuths != nil {
+		t.Errorf("credentials are kept: %+v", a)
+	}
+	if s.Addresses != nil || s.GossipKeys != nil || s.Peers["peer"].Down || len(s.Endpoints["web"].Backends) > 0 {
+		t.Errorf("too much is kept: %+v", s)
+	}
+	own, other := s.Endpoints["till"].Backends[0], s.Endpoints["till"].Backends[1]
+	if len(own.Networks) != 2 || len(other.Networks) != 1 || other.Networks[0].NetworkID != "open" || len(s.Remotes["till@peer"].Networks) != 1 {
+		t.Errorf("an encrypted network is to end at this node: %+v, %+v", own, other)
+	}
+	if len(all.Endpoints["till"].Backends[1].Networks) != 2 || len(all.Remotes["till@peer"].Networks) != 2 || all.Node.Version != 7 {
+		t.Error("the managers' state was changed")
+	}
+	expectKeys(t, "certificates", hosts(s), "till.test")
+
+	all.Tasks["till@here"].Task.DesiredState = swarm.TaskStateShutdown
+	if s := Select(all); s != nil {
+		t.Errorf("a node without label and tasks that stay keeps %+v", s)
+	}
+	all.Node.Spec.Labels = map[string]string{api.StayLabel: "true"}
+	expectKeys(t, "certificates of a node with the label", hosts(Select(all)), "far.test", "till.test")
+}
