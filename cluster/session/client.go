@@ -79,6 +79,7 @@ type Client struct {
 	metered bool      // the last session was
 
 	refused atomic.Pointer[replacedError] // the leader that the node does not follow; nil during a session
+	removed atomic.Bool                   // see Removed
 }
 
 func NewClient(cfg ClientConfig) *Client {
@@ -121,6 +122,7 @@ func (c *Client) Run(ctx context.Context) error {
 		if !connected.IsZero() && time.Since(connected) > steady {
 			pause = minPause
 		}
+		c.noteRemoval(err)
 		c.log.Info("session lost; reconnecting", zap.Error(err), zap.Duration("pause", pause))
 		// Jitter keeps a thousand nodes from connecting to a new leader at once.
 		if !notify.Sleep(ctx, pause/2+rand.N(pause)) {
@@ -219,6 +221,7 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 		return c.part(ctx, base, instead, replacement, stream, frames)
 	}
 	c.refused.Store(nil)
+	c.removed.Store(false) // a manager that was behind may not have known the node yet
 	connected()
 	r = timing{f.Welcome.Heartbeat, f.Welcome.Interval, f.Welcome.Metered}
 	c.metered = r.metered

@@ -263,6 +263,9 @@ func TestASwitchDies(t *testing.T) {
 					stops = append(stops, w.beating(id, time.Duration(i)*47*time.Millisecond))
 				}
 				w.after(10 * time.Second)
+				if w.partitioned() {
+					t.Error("partitioned while all nodes send heartbeats")
+				}
 				for _, stop := range stops {
 					stop()
 				}
@@ -278,11 +281,17 @@ func TestASwitchDies(t *testing.T) {
 				if n := w.logs.FilterMessageSnippet("more than a third").Len(); n != 1 {
 					t.Errorf("it was said %d times that the leader holds", n)
 				}
+				if !w.partitioned() {
+					t.Error("not partitioned while the leader holds")
+				}
 				// Without heartbeats, removing the lost nodes ends the hold.
 				for _, id := range ids[:8] {
 					w.remove(id)
 				}
 				w.after(2*time.Second, "w10", "w9")
+				if w.partitioned() {
+					t.Error("partitioned after the hold")
+				}
 			})
 		})
 	}

@@ -164,7 +164,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	if m != nil {
 		parts.Manager, work = m.Manager, append(work, m.run, m.followUnderlay(l.nodenet, c, id))
 	}
-	return &member{parts: parts, local: l, peers: c, manager: m, facts: facts, renewer: renewer, keeper: keeper, work: work}
+	return &member{parts: parts, local: l, peers: c, manager: m, facts: facts, removed: client.Removed, renewer: renewer, keeper: keeper, work: work}
 }
 
 // peers contains what a node knows of other nodes, and its connections to them.

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -68,7 +69,7 @@ func (n *node) Status() httpapi.NodeStatus {
 	if m.parts.Welcomed() {
 		s.State = swarm.LocalNodeStateActive
 	}
-	s.Err = m.facts.Refused()
+	s.Err = cmp.Or(m.facts.Refused(), m.removed())
 	if m.manager != nil {
 		if err := m.manager.Replaced(); err != nil {
 			s.State, s.Err = swarm.LocalNodeStateError, err.Error()

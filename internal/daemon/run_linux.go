@@ -26,6 +26,7 @@ type member struct {
 	facts   *collect.Node // nil while locked
 	renewer *ca.Renewer   // nil while locked
 	keeper  *stay.Keeper  // nil while locked
+	removed func() string // says what to do if the node was removed; nil while locked
 	work    []func(context.Context) error
 }
 
