@@ -12,7 +12,8 @@ import (
 // TestFormats pins the fields that --format templates can use.
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
-		"doctor": findingTable(nil).Headers, "nodes": table(nil, system.Info{}, nil).Headers, "moves": moveTable(nil).Headers,
-		"top": top.Table(nil, top.Tasks, false).Headers,
+		"doctor": findingTable(nil).Headers, "nodes": table(nil, system.Info{}, nil, nil).Headers, "moves": moveTable(nil).Headers,
+		"paths": paths{}.table(nil).Headers,
+		"top":   top.Table(nil, top.Tasks, false).Headers,
 	})
 }

@@ -22,6 +22,7 @@ import (
 
 // Commands are those of "shoal node".
 func Commands() []command.Spec {
+	list := append(command.ListFlags(), flags.Bool("paths", "", "List how the nodes of a WireGuard network reach each other"))
 	update := flags.Set{
 		flags.Text("availability", "", `Availability of the node ("active", "pause", "drain")`),
 		flags.Many("label-add", "", "list", `Add or update a node label ("key=value")`, spec.ParseLabel),
@@ -33,7 +34,7 @@ func Commands() []command.Spec {
 	return []command.Spec{
 		{Name: "demote", Args: "NODE [NODE...]", Usage: "Demote one or more nodes from manager in the swarm", Arity: command.AtLeastOne, Run: runSetRole(swarm.NodeRoleWorker)},
 		{Name: "inspect", Args: "self|NODE [NODE...]", Usage: "Display detailed information on one or more nodes", Flags: command.InspectFlags(), Arity: command.AtLeastOne, Run: command.Connected(runInspect)},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List nodes in the swarm", Flags: command.ListFlags(), Arity: command.None, Run: command.Connected(runList)},
+		{Name: "ls", Aliases: []string{"list"}, Usage: "List nodes in the swarm", Flags: list, Arity: command.None, Run: command.Connected(runList)},
 		{Name: "promote", Args: "NODE [NODE...]", Usage: "Promote one or more nodes to manager in the swarm", Arity: command.AtLeastOne, Run: runSetRole(swarm.NodeRoleManager)},
 		{Name: "ps", Args: "[NODE...]", Usage: "List tasks running on one or more nodes, defaults to current node", Flags: service.TaskFlags(), Arity: command.AnyNumber, Run: command.Connected(runTasks)},
 		{
@@ -45,6 +46,9 @@ func Commands() []command.Spec {
 }
 
 func runList(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
+	if in.Bool("paths") {
+		return runPaths(ctx, cli, in)
+	}
 	nodes, err := api.NodeList(ctx, swarm.NodeListOptions{Filters: in.Filters()})
 	if err != nil {
 		return err
@@ -60,7 +64,7 @@ func runList(ctx context.Context, cli *command.CLI, api command.API, in command.
 	if err != nil {
 		return err
 	}
-	return table(nodes, info, held).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+	return table(nodes, info, held, leaderPaths(ctx, cli, in)).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
 }
 
 // addresses returns the floating addresses that each node holds, by node ID.
@@ -82,17 +86,20 @@ func addresses(ctx context.Context, cli *command.CLI, info system.Info) (map[str
 	return held, nil
 }
 
-// table shows the addresses only if a node holds some, as Docker has no such column.
-func table(nodes []swarm.Node, info system.Info, held map[string][]string) format.Table {
+// table shows the addresses and paths only if there are some, as Docker has no such columns.
+func table(nodes []swarm.Node, info system.Info, held map[string][]string, paths map[string]string) format.Table {
 	t := format.Table{
 		Headers: map[string]string{
 			"ID": "ID", "Hostname": "HOSTNAME", "Status": "STATUS", "Availability": "AVAILABILITY",
-			"ManagerStatus": "MANAGER STATUS", "TLSStatus": "TLS STATUS", "EngineVersion": "ENGINE VERSION", "Self": "", "Addresses": "ADDRESSES",
+			"ManagerStatus": "MANAGER STATUS", "TLSStatus": "TLS STATUS", "EngineVersion": "ENGINE VERSION", "Self": "", "Addresses": "ADDRESSES", "Path": "PATH",
 		},
 		Default: "{{.ID}} {{if .Self}}*{{else}} {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}",
 	}
 	if len(held) > 0 {
 		t.Default += "\t{{.Addresses}}"
+	}
+	if len(paths) > 0 {
+		t.Default += "\t{{.Path}}"
 	}
 	for _, n := range nodes {
 		manager := ""
@@ -106,7 +113,7 @@ func table(nodes []swarm.Node, info system.Info, held map[string][]string) forma
 			"ID": n.ID, "Hostname": n.Description.Hostname, "Status": format.Title(n.Status.State),
 			"Availability": format.Title(n.Spec.Availability), "ManagerStatus": manager,
 			"TLSStatus": tlsStatus(n, info), "EngineVersion": n.Description.Engine.EngineVersion, "Self": n.ID == info.Swarm.NodeID && n.ID != "",
-			"Addresses": strings.Join(held[n.ID], ","),
+			"Addresses": strings.Join(held[n.ID], ","), "Path": paths[n.ID],
 		})
 	}
 	return t
@@ -134,7 +141,10 @@ func runInspect(ctx context.Context, cli *command.CLI, api command.API, in comma
 		}
 		node, raw, err := api.NodeInspectWithRaw(ctx, id)
 		return format.Object{Value: node, Raw: raw}, err
-	}, func(object any) error { return printNode(cli.Out, object.(swarm.Node)) })
+	}, func(object any) error {
+		node := object.(swarm.Node)
+		return printNode(cli.Out, node, outerAddresses(ctx, cli, node.ID))
+	})
 }
 
 func runTasks(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {

@@ -15,7 +15,7 @@ import (
 )
 
 // printNode prints the output of node inspect --pretty.
-func printNode(w io.Writer, n swarm.Node) error {
+func printNode(w io.Writer, n swarm.Node, network []string) error {
 	var p format.Page
 	p.Line("ID:\t\t\t%s", n.ID)
 	if n.Spec.Name != "" {
@@ -42,6 +42,9 @@ func printNode(w io.Writer, n swarm.Node) error {
 		p.Line(" Address:\t\t%s", m.Addr)
 		p.Line(" Raft Status:\t\t%s", format.Title(m.Reachability))
 		p.Line(" Leader:\t\t%s", leader)
+	}
+	for _, line := range network {
+		p.WriteString(line + "\n")
 	}
 	p.Line("Platform:")
 	p.Line(" Operating System:\t%s", n.Description.Platform.OS)

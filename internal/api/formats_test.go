@@ -45,7 +45,7 @@ func TestFormats(t *testing.T) {
 		"policy-summary": new(PolicySummary), "policy-problem": new(PolicyProblem),
 		"token-request": new(TokenRequest), "token-change": new(TokenChange), "token-secret": new(TokenSecret), "token-summary": new(TokenSummary), "permission": new(Permission),
 		"address-status":     new(AddressStatus),
-		"join-token-request": new(JoinTokenRequest), "join-token-secret": new(JoinTokenSecret),
+		"join-token-request": new(JoinTokenRequest), "join-token-secret": new(JoinTokenSecret), "paths": new(ClusterPaths),
 		// Exchanged with nodes.
 		"node-image": new(NodeImage), "image-info": new(ImageInfo), "image-source": new(ImageSource),
 		// Frames of an exec stream.

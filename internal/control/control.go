@@ -45,6 +45,12 @@ type Members interface {
 	Applied() uint64
 }
 
+// PathReader asks nodes for their paths through the WireGuard network.
+type PathReader interface {
+	// NodePaths returns the Status or Error of each node, by ID.
+	NodePaths(ctx context.Context, nodeIDs []string, measure bool) map[string]api.NodePaths
+}
+
 // Config contains the dependencies of Control.
 type Config struct {
 	Store   *store.Store
@@ -52,6 +58,7 @@ type Config struct {
 	Images  ImageFinder // nil: images are not looked up
 	Usage   UsageReader // nil: there are no figures
 	Disks   DiskReader  // nil: there are none of disks
+	Paths   PathReader  // nil: no paths are known
 	Members Members     // nil: the state of managers is unknown
 	// Autoscaling returns what the autoscaler sees of a service; see service.Autoscaler. Nil
 	// if there is none.
@@ -84,6 +91,7 @@ type core struct {
 	Images  ImageFinder
 	Usage   UsageReader
 	Disks   DiskReader
+	Paths   PathReader
 	Members Members
 	Scaling func(serviceID string) (api.Autoscaling, bool)
 	Log     *zap.Logger
@@ -114,7 +122,7 @@ type core struct {
 // New returns a Control on a store.
 func New(c Config) *Control {
 	return &Control{core: &core{
-		Store: c.Store, Ports: c.Ports, Images: c.Images, Usage: c.Usage, Disks: c.Disks, Members: c.Members, Scaling: c.Autoscaling, Routes: route.NewCompiler(), claims: map[string]claims{}, Certificates: c.Certificates, Canaries: c.Canaries, refused: audit.NewCollector(), Resolver: c.Resolver, Facts: c.Facts,
+		Store: c.Store, Ports: c.Ports, Images: c.Images, Usage: c.Usage, Disks: c.Disks, Paths: c.Paths, Members: c.Members, Scaling: c.Autoscaling, Routes: route.NewCompiler(), claims: map[string]claims{}, Certificates: c.Certificates, Canaries: c.Canaries, refused: audit.NewCollector(), Resolver: c.Resolver, Facts: c.Facts,
 		Volumes: cmp.Or[VolumeNodes](c.Volumes, noVolumeNodes{}), Builders: c.Builders, Repositories: c.Repositories, Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
 	}}
 }

@@ -249,7 +249,7 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 	})
 	m.keeper, m.sender = audit.NewKeeper(p.store, log), audit.NewSender(p.store, log)
 	m.control = control.New(control.Config{
-		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries,
+		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Paths: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries,
 		Volumes: m.nodes, Builders: m.nodes, Repositories: repositories{}, Transferred: m.volumes.Progress, Log: log,
 	})
 	m.commits = gitapi.Leader{Control: m.control, Every: gitapi.Every, SetStatus: git.SetStatus}

@@ -28,6 +28,7 @@ const (
 	CheckKernel      = "kernel"
 	CheckDisk        = "disk"
 	CheckCertificate = "certificate"
+	CheckPaths       = "paths"
 	CheckReach       = "reachability"
 	CheckClock       = "clock"
 	CheckRaft        = "raft"
@@ -79,7 +80,7 @@ func Diagnose(f Facts) []Finding {
 		out.engineDisk(m.EngineDisk)
 		out.certificate(m.Certificate, f.Now)
 		if !out.removed(f.Name, m.Peers) {
-			out.reach(f.Name, m.Peers)
+			out.reach(f.Name, out.paths(f.Name, m.Underlay, m.Peers))
 			out.clocks(m.Peers)
 			out.raft(m)
 		}

@@ -72,6 +72,7 @@ type Disk struct {
 type Member struct {
 	Certificate Certificate
 	Peers       []Peer
+	Underlay    *Underlay   // nil without a WireGuard network between nodes
 	Raft        *Raft       // nil on a worker
 	Nodes       []Node      // all nodes of the cluster; empty on a worker
 	Session     bool        // the leader has a session with this node
@@ -124,6 +125,8 @@ type Peer struct {
 	Leader  string // leader according to the peer; only from managers
 	Applied uint64 // index up to which it has applied raft's log
 	Session bool   // it leads, and has a session with this node
+
+	inside bool // Addr is in the WireGuard network
 }
 
 // Name returns a peer's hostname, or else its ID.
@@ -165,6 +168,8 @@ type Node struct {
 	Ready     bool
 	Down      bool
 	DownSince time.Time // zero if unknown
+	Removal   time.Time // when it is due for removal by its label; zero if it is not
+	Kept      string    // why it will not be removed then
 	Left      bool      // it left the cluster
 	NoEngine  bool      // its engine does not answer
 	Message   string    // why it is down, or has no engine

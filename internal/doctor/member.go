@@ -62,9 +62,13 @@ func (f *findings) removed(self string, peers []Peer) bool {
 	if i < 0 {
 		return false
 	}
-	f.fail(CheckReach, self, "was removed from the cluster: "+peers[i].Name()+" refuses it",
-		`run "shoal swarm leave" here; to come back, the node joins again with a token ("shoal swarm join-token" on a manager)`)
+	f.wasRemoved(self, peers[i].Name())
 	return true
+}
+
+func (f *findings) wasRemoved(self, by string) {
+	f.fail(CheckReach, self, "was removed from the cluster: "+by+" refuses it",
+		`run "shoal swarm leave" here; to come back, the node joins again with a token ("shoal swarm join-token" on a manager)`)
 }
 
 func (f *findings) reach(self string, peers []Peer) {
@@ -91,7 +95,14 @@ func (f *findings) peer(self string, p Peer) {
 	}
 	before := len(*f)
 	there, back := self+" -> "+p.Name(), p.Name()+" -> "+self
-	todo := fmt.Sprintf("let TCP %s in on %s, and out here: firewalls and security groups in between; see that the host is up", port(p.Addr), p.Name())
+	// Inside the WireGuard network, only the two hosts' own firewalls see ports.
+	open := func(todo string) string {
+		if p.inside {
+			return "a path exists, so a firewall on one of the two hosts is likely to drop it: let everything pass on interface shoalnet, here and on " + p.Name()
+		}
+		return todo
+	}
+	todo := open(fmt.Sprintf("let TCP %s in on %s, and out here: firewalls and security groups in between; see that the host is up", port(p.Addr), p.Name()))
 	if strings.HasSuffix(p.Outbound.TCP.Error, "refused") {
 		todo = fmt.Sprintf(`the host answers and nothing listens: start the daemon on %s ("systemctl start shoal"), or see whether a firewall rejects TCP %s`, p.Name(), port(p.Addr))
 		if p.Manager {
@@ -103,14 +114,14 @@ func (f *findings) peer(self string, p Peer) {
 		f.alone(self, p)
 		return
 	}
-	f.probe(back, "TCP port", p.Inbound.TCP, fmt.Sprintf("let TCP from %s in on this host: its firewall, and security groups in between", p.Name()))
-	f.probe(there, "UDP "+p.Addr+" (gossip)", p.Outbound.UDP, fmt.Sprintf("let UDP %s in on %s, and out here", port(p.Addr), p.Name()))
-	f.probe(back, "UDP port of gossip", p.Inbound.UDP, fmt.Sprintf("let UDP from %s in on this host", p.Name()))
-	f.probe(there, "UDP "+p.DataPath+" (tunnel)", p.Outbound.Tun, fmt.Sprintf("let UDP %s in on %s, and out here: tasks of the two nodes cannot reach each other", port(p.DataPath), p.Name()))
-	f.probe(back, "UDP port of the tunnel", p.Inbound.Tun, fmt.Sprintf("let UDP %s from %s in on this host: tasks of the two nodes cannot reach each other", port(p.DataPath), p.Name()))
+	f.probe(back, "TCP port", p.Inbound.TCP, open(fmt.Sprintf("let TCP from %s in on this host: its firewall, and security groups in between", p.Name())))
+	f.probe(there, "UDP "+p.Addr+" (gossip)", p.Outbound.UDP, open(fmt.Sprintf("let UDP %s in on %s, and out here", port(p.Addr), p.Name())))
+	f.probe(back, "UDP port of gossip", p.Inbound.UDP, open(fmt.Sprintf("let UDP from %s in on this host", p.Name())))
+	f.probe(there, "UDP "+p.DataPath+" (tunnel)", p.Outbound.Tun, open(fmt.Sprintf("let UDP %s in on %s, and out here: tasks of the two nodes cannot reach each other", port(p.DataPath), p.Name())))
+	f.probe(back, "UDP port of the tunnel", p.Inbound.Tun, open(fmt.Sprintf("let UDP %s from %s in on this host: tasks of the two nodes cannot reach each other", port(p.DataPath), p.Name())))
 	wire := fmt.Sprintf("UDP port %d (WireGuard)", p.WirePort)
-	f.probe(there, wire, p.Outbound.Wire, fmt.Sprintf("let UDP %d in on %s, and out here: tasks of the two nodes cannot reach each other on encrypted networks", p.WirePort, p.Name()))
-	f.probe(back, wire, p.Inbound.Wire, fmt.Sprintf("let UDP %d from %s in on this host: tasks of the two nodes cannot reach each other on encrypted networks", p.WirePort, p.Name()))
+	f.probe(there, wire, p.Outbound.Wire, open(fmt.Sprintf("let UDP %d in on %s, and out here: tasks of the two nodes cannot reach each other on encrypted networks", p.WirePort, p.Name())))
+	f.probe(back, wire, p.Inbound.Wire, open(fmt.Sprintf("let UDP %d from %s in on this host: tasks of the two nodes cannot reach each other on encrypted networks", p.WirePort, p.Name())))
 	if len(*f) > before {
 		return
 	}
@@ -130,7 +141,10 @@ func (f *findings) peer(self string, p Peer) {
 		if p.Outbound.Wire.Tried && p.Inbound.Wire.Tried {
 			ports += fmt.Sprintf(" and UDP %d", p.WirePort)
 		}
-		f.ok(CheckReach, p.Name(), ports+" both ways")
+		if ports += " both ways"; p.inside {
+			ports += ", inside the WireGuard network"
+		}
+		f.ok(CheckReach, p.Name(), ports)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"shoal/internal/api"
 )
 
 // maxNodes limits how many nodes are listed individually.
@@ -35,9 +37,28 @@ func (f *findings) nodes(all []Node, now time.Time) {
 	}
 }
 
+// forget returns the commands that remove the node.
+func (n Node) forget() string {
+	remove := fmt.Sprintf(`"shoal node rm --force %s"`, n.Name)
+	if n.Manager {
+		return fmt.Sprintf(`"shoal node demote %s", then %s`, n.Name, remove)
+	}
+	return remove
+}
+
 func (f *findings) node(n Node, now time.Time) {
 	const startEngine = `start the engine there ("systemctl start docker"); "shoal doctor" there says more`
 	switch {
+	case !n.Removal.IsZero() && n.Kept != "":
+		f.fail(CheckNodes, n.Name, "is Down, and will not be removed as its label "+api.RemoveAfterLabel+" asks: "+n.Kept,
+			fmt.Sprintf(`start it again; if it is gone for good: %s`, n.forget()))
+	case !n.Removal.IsZero():
+		when := "as soon as the leader has reached the other nodes for a minute"
+		if n.Removal.After(now) {
+			when = "in " + span(n.Removal.Sub(now).Round(time.Second))
+		}
+		f.warn(CheckNodes, n.Name, "is Down, and will be removed "+when,
+			fmt.Sprintf(`nothing, if it is gone; to keep it: "shoal node update --label-rm %s %s"`, api.RemoveAfterLabel, n.Name))
 	case n.Left:
 		f.warn(CheckNodes, n.Name, "has left the cluster and is still listed", fmt.Sprintf(`"shoal node rm %s" forgets it`, n.Name))
 	case n.Down:
@@ -48,11 +69,7 @@ func (f *findings) node(n Node, now time.Time) {
 		if n.Message != "" {
 			text += ": " + oneLine(n.Message)
 		}
-		forget := fmt.Sprintf(`"shoal node rm --force %s"`, n.Name)
-		if n.Manager {
-			forget = fmt.Sprintf(`"shoal node demote %s", then %s`, n.Name, forget)
-		}
-		todo := `see that the host is up and the daemon runs there ("systemctl status shoal"), and what "shoal doctor" says there; if it is gone for good: ` + forget
+		todo := `see that the host is up and the daemon runs there ("systemctl status shoal"), and what "shoal doctor" says there; if it is gone for good: ` + n.forget()
 		if n.NoEngine {
 			todo = startEngine
 		}

@@ -173,6 +173,7 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("POST", "/shoal/restore", localAdmin(), anyNode, s.restoreBackup),
 		on("GET", "/metrics", mayAll(access.Read, access.Services), anyNode, s.serveMonitor),
 		on("GET", "/shoal/targets", mayAll(access.Read, access.Services), anyNode, s.serveMonitor),
+		on("GET", "/shoal/paths", may(access.Read, access.Nodes), managers, s.paths),
 		on("GET", "/shoal/usage", may(access.Read, access.Services), managers, s.usage),
 		on("GET", "/shoal/overview", may(access.Read, access.Services), managers, s.overview),
 		on("GET", "/shoal/usage/history", may(access.Read, access.Services), managers, s.usageHistory),

@@ -72,6 +72,22 @@ func (s *server) disk(w http.ResponseWriter, r *request) error {
 	return respond(w, d, err)
 }
 
+// paths returns how the nodes of a WireGuard network reach each other.
+func (s *server) paths(w http.ResponseWriter, r *request) (err error) {
+	var req clusterapi.PathsRequest
+	if req.Filters, err = r.filters(); err != nil {
+		return err
+	}
+	if req.Leader, err = r.flag("leader"); err != nil {
+		return err
+	}
+	if req.Measure, err = r.flag("measure"); err != nil {
+		return err
+	}
+	p, err := clusterapi.Paths(r.Context(), r.control, req)
+	return respond(w, p, err)
+}
+
 // serveMonitor answers Prometheus as on the port for metrics.
 func (s *server) serveMonitor(w http.ResponseWriter, r *request) error {
 	q := r.Clone(r.Context())

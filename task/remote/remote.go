@@ -51,7 +51,9 @@ type Node struct {
 	Builder    Builder
 	// Canary counts the HTTP requests that this node led to a new version.
 	Canary func(context.Context, api.CanaryQuestion) (api.CanaryFigures, error)
-	Log    *zap.Logger
+	// Paths returns the status of the WireGuard network.
+	Paths func(ctx context.Context, measure bool) (api.UnderlayStatus, error)
+	Log   *zap.Logger
 }
 
 // Methods returns the methods without input.
@@ -59,7 +61,7 @@ func (n *Node) Methods() map[string]session.Method {
 	return map[string]session.Method{
 		methodLogs: n.logs, methodPorts: n.portOwners, methodImage: n.image, methodUsage: n.usage, methodFollow: n.followUsage,
 		methodAccess: n.access, methodCanary: n.canary, methodDisk: n.disk, methodHistory: n.usageHistory,
-		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob, methodFileSystem: n.fileSystem, methodContext: n.contextUse,
+		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob, methodFileSystem: n.fileSystem, methodContext: n.contextUse, methodPaths: n.paths,
 	}
 }
 

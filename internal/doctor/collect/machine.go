@@ -49,7 +49,7 @@ func NewMachine(engine Engine, dataDir string) *Machine {
 // the connections to its peers. It changes nothing. f contains the facts that the
 // caller already has.
 func (m *Machine) Diagnose(ctx context.Context, f doctor.Facts, node *Node) []doctor.Finding {
-	ctx, cancel := context.WithTimeout(ctx, diagnoseTime)
+	ctx, cancel := context.WithTimeout(ctx, node.limit(diagnoseTime))
 	defer cancel()
 	f.Now = time.Now()
 	f.Name, _ = os.Hostname() // without a name the other checks are still useful

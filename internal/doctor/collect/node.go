@@ -48,6 +48,7 @@ type Node struct {
 	Routes     Routes
 	Names      interface{ Problem() string }
 	WireGuard  *wireguard.Device // nil if encrypted networks are not possible
+	Underlay   Underlay          // nil if the node cannot be part of one
 	InUse      *inuse.Watcher
 	Floating   interface{ HeldAddrs() []api.HeldAddr }
 	Containers func(ctx context.Context, clusterID string) ([]task.Container, error)
@@ -89,6 +90,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 	} else {
 		state = n.remembered()
 	}
+	parts.Go(func() { f.Underlay = n.underlayFacts(ctx) })
 	parts.Go(func() { f.Peers = n.examineAll(ctx, state) })
 	parts.Wait()
 	for _, p := range f.Peers {
@@ -175,6 +177,9 @@ func nodeFacts(v *store.View) []doctor.Node {
 			Ready: n.Status.State == swarm.NodeStateReady, Down: n.Status.State == swarm.NodeStateDown, DownSince: n.DownSince,
 			Left: n.Status.Message == control.NodeLeft, NoEngine: n.NoEngine, Message: n.Status.Message, HoldsUp: held[n.ID],
 		}
+		if due := clusterapi.RemovalTime(n); d.Down && !due.IsZero() {
+			d.Removal, d.Kept = due, clusterapi.WhyKept(v, n)
+		}
 		switch n.Spec.Availability {
 		case swarm.NodeAvailabilityPause:
 			d.Closed = "paused"
@@ -221,7 +226,7 @@ func (n *Node) examineAll(ctx context.Context, s *api.NodeState) []doctor.Peer {
 	if len(s.Peers) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, peersTime)
+	ctx, cancel := context.WithTimeout(ctx, n.limit(peersTime))
 	defer cancel()
 	probes, err := netkit.OpenProbes(ctx)
 	if err != nil {

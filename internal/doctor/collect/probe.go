@@ -104,7 +104,7 @@ func (e *Prober) Answer(r *http.Request) (any, error) {
 	default:
 		return nil, errdefs.ErrUnavailable.WithMessage("this node examines its ports with many others at the moment")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), echoTime)
+	ctx, cancel := context.WithTimeout(r.Context(), e.node.limit(echoTime))
 	defer cancel()
 
 	var dial sync.WaitGroup
@@ -230,13 +230,13 @@ func (n *Node) examine(ctx context.Context, probes *netkit.Probes, p api.Peer, t
 	if at, ok := udp[wayTunnel]; ok {
 		out.DataPath = at.String()
 	}
-	e, rtt, err := n.exchange(ctx, probes, id, p, udp)
+	e, rtt, err := n.exchange(ctx, probes, id, p.NodeID, out.Addr, udp)
 	if err != nil {
 		out.Outbound.TCP.Error = reason(err)
 		return out
 	}
 	out.Inbound.TCP = doctor.Probe{Tried: true, Error: e.Back}
-	out.Skew = (e.Received.Sub(rtt.from) + e.Answered.Sub(rtt.to)) / 2
+	out.Skew = rtt.skew(e)
 	out.Within = max(time.Microsecond, (rtt.took-e.Answered.Sub(e.Received))/2)
 	out.Leader, out.Applied, out.Session = e.Leader, e.Applied, e.Session
 	if probes == nil || !e.Listened {
@@ -269,14 +269,18 @@ type roundTrip struct {
 	took     time.Duration
 }
 
+// skew returns how far the clock of the node that answered is ahead.
+func (r roundTrip) skew(e probeReply) time.Duration {
+	return (e.Received.Sub(r.from) + e.Answered.Sub(r.to)) / 2
+}
+
 // exchange sends a probe request to a peer, while it sends probes to it and listens for
 // the peer's.
-func (n *Node) exchange(ctx context.Context, probes *netkit.Probes, id netkit.ProbeID, p api.Peer, udp targets) (e probeReply, rtt roundTrip, err error) {
-	addr := n.peerAddr(p)
-	dialCtx, cancel := context.WithTimeout(ctx, dialTime)
+func (n *Node) exchange(ctx context.Context, probes *netkit.Probes, id netkit.ProbeID, nodeID, addr string, udp targets) (e probeReply, rtt roundTrip, err error) {
+	dialCtx, cancel := context.WithTimeout(ctx, n.limit(dialTime))
 	defer cancel()
 	// Connect first: the time for that would look like clock skew.
-	conn, err := n.Cluster.Port.Dial(dialCtx, addr, cluster.ProtocolHTTP, ca.Peer{NodeID: p.NodeID})
+	conn, err := n.Cluster.Port.Dial(dialCtx, addr, cluster.ProtocolHTTP, ca.Peer{NodeID: nodeID})
 	if err != nil {
 		return e, rtt, err
 	}

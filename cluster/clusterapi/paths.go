@@ -1,0 +1,60 @@
+package clusterapi
+
+import (
+	"context"
+
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/internal/control"
+)
+
+const (
+	// maxMeasuredPaths limits how many paths one request has nodes look for, as each costs a handshake and
+	// probes. That is all paths of 32 nodes.
+	maxMeasuredPaths = 1000
+	// maxListedPaths limits the size of an answer. That is all paths of 200 nodes.
+	maxListedPaths = 40000
+)
+
+// PathsRequest chooses the nodes that are asked for their paths.
+type PathsRequest struct {
+	Filters filters.Args // as for Nodes
+	Leader  bool         // only the leader, which sends no packet for it
+	Measure bool         // look for idle paths too, unless there are too many
+}
+
+// Paths asks nodes how they reach the others through the cluster's WireGuard network.
+func Paths(ctx context.Context, c *control.Control, req PathsRequest) (api.ClusterPaths, error) {
+	v, out := c.View(), api.ClusterPaths{Nodes: []api.NodePaths{}}
+	if cl := v.Cluster(); cl == nil || !cl.Underlay.On() || c.Paths == nil {
+		return out, nil
+	}
+	chosen, err := Nodes(c, req.Filters)
+	if err != nil {
+		return out, err
+	}
+	var asked []string
+	for _, d := range chosen {
+		leads := d.ManagerStatus != nil && d.ManagerStatus.Leader
+		if n, ok := v.Nodes.Get(d.ID); ok && n.Underlay.Addr.IsValid() && (leads || !req.Leader) {
+			asked = append(asked, n.ID)
+		}
+	}
+	paths := len(asked) * (v.Nodes.Len() - 1)
+	if paths > maxListedPaths {
+		return out, control.Invalid("%d nodes have %d paths, and at most %d are listed: choose nodes with --filter", len(asked), paths, maxListedPaths)
+	}
+	out.Measured = req.Measure && (paths <= maxMeasuredPaths || len(asked) == 1)
+	answers := c.Paths.NodePaths(ctx, asked, out.Measured)
+	for n := range v.Nodes.All() {
+		if n.Underlay.Addr.IsValid() {
+			p := answers[n.ID]
+			p.ID, p.Name, p.Addr, p.Endpoints = n.ID, control.NodeName(v, n.ID), n.Underlay.Addr, n.Underlay.Endpoints
+			p.Down = n.Status.State == swarm.NodeStateDown
+			out.Nodes = append(out.Nodes, p)
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,162 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+)
+
+// anywhere returns the facts of a healthy manager behind NAT, with direct paths to the public managers n2 and n3.
+func anywhere() Facts {
+	f := healthy()
+	u := &Underlay{Underlay: api.Underlay{Pool: netip.MustParsePrefix("198.19.0.0/17"), Port: 2378}, Manager: true}
+	u.Status.Local, u.Status.Seen = endpoints("192.168.1.11:2378"), endpoints("203.0.113.1:40000")
+	u.Ranges = []api.Range{{Prefix: netip.MustParsePrefix("192.168.1.0/24"), Use: api.RangeLink, Owner: "interface eth0"}}
+	for i := range f.Member.Peers {
+		p, addr := &f.Member.Peers[i], netip.AddrFrom4([4]byte{198, 19, 0, byte(i + 2)})
+		p.Addr, p.DataPath = addr.String()+":2377", addr.String()+":4789"
+		u.Peers = append(u.Peers, UnderlayPeer{Name: p.Hostname, Addr: addr, Manager: true, Relay: true})
+		u.Status.Paths = append(u.Status.Paths, api.Path{To: addr, Kind: api.PathDirect, Endpoint: endpoints(fmt.Sprintf("192.0.2.%d:2378", i+2))[0], RTT: 12 * time.Millisecond})
+	}
+	f.Member.Underlay = u
+	return f
+}
+
+func endpoints(texts ...string) (all []netip.AddrPort) {
+	for _, text := range texts {
+		all = append(all, netip.MustParseAddrPort(text))
+	}
+	return all
+}
+
+func TestPaths(t *testing.T) {
+	relayed := func(u *Underlay) {
+		u.Status.Paths[1] = api.Path{To: u.Peers[1].Addr, Kind: api.PathRelay, Via: u.Peers[0].Addr, RTT: 30 * time.Millisecond}
+	}
+	cutOff := func(outer ...Outer) func(*Member, *Underlay) {
+		return func(m *Member, u *Underlay) {
+			for i := range outer {
+				outer[i].Name, outer[i].Addr = "n2", endpoints("192.0.2.2:2377")[0]
+			}
+			u.Status.Paths, u.Outer = nil, outer
+			m.Peers[0].Outbound.TCP.Error, m.Peers[1].Outbound.TCP.Error = "no answer", "no answer"
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*Member, *Underlay)
+		want   []string // the beginnings of all warnings and failures
+		todo   string   // of the first
+	}{
+		"healthy": {change: func(*Member, *Underlay) {}},
+		"no process": {
+			func(m *Member, u *Underlay) { cutOff()(m, u); u.Error = "connection refused" },
+			[]string{"fail n1: the process of the WireGuard network does not answer"},
+			"/dev/net/tun",
+		},
+		"UDP blocked": {
+			func(_ *Member, u *Underlay) {
+				u.Status.Paths[0].Kind, u.Status.Paths[1].Kind = api.PathTCP, api.PathTCP
+			},
+			[]string{"warn n1: UDP does not pass between this node and n2, n3"},
+			"let UDP 2378 in",
+		},
+		"symmetric NAT, one relay": {
+			func(_ *Member, u *Underlay) {
+				relayed(u)
+				u.Manager, u.Status.Seen = false, endpoints("203.0.113.1:40000", "203.0.113.1:40001")
+			},
+			[]string{"warn n1: the NAT at 203.0.113.1 gives each peer another port, so packets to n3 go", "warn n1: n2 is the only relay"},
+			"forward it",
+		},
+		"symmetric NAT without harm": {change: func(_ *Member, u *Underlay) { u.Status.Seen = endpoints("203.0.113.1:40000", "203.0.113.1:40001") }},
+		"managers through one relay": {
+			func(_ *Member, u *Underlay) { relayed(u) },
+			[]string{"warn n1: this manager finds manager n3 only with the help of n2"},
+			"shoal.relay=true",
+		},
+		"managers that one relay introduces": {
+			func(_ *Member, u *Underlay) { u.Status.Paths[1].Endpoint = endpoints("203.0.113.2:50000")[0] },
+			[]string{"warn n1: this manager finds manager n3 only with the help of n2"},
+			"shoal.relay=true",
+		},
+		"managers in one LAN": {change: func(_ *Member, u *Underlay) { u.Status.Paths[1].Endpoint = endpoints("192.168.1.12:2378")[0] }},
+		"narrow": {
+			func(_ *Member, u *Underlay) { u.Status.Paths[0].Narrow = true },
+			[]string{"warn n1: packets of full size do not reach n2,"},
+			"MTU",
+		},
+		"loss": {
+			func(_ *Member, u *Underlay) { u.Status.Paths[0].Loss = 0.2 },
+			[]string{"warn n2: direct, 12ms, 20% loss"},
+			"node ls --paths",
+		},
+		"pool": {
+			func(_ *Member, u *Underlay) { u.Ranges[0].Prefix = netip.MustParsePrefix("198.18.0.0/15") },
+			[]string{"warn 198.19.0.0/17: the nodes' addresses overlap 198.18.0.0/15 of interface eth0"},
+			"other addresses",
+		},
+		"one peer is off": {
+			func(m *Member, u *Underlay) {
+				u.Status.Paths[1].Kind, m.Peers[1].Outbound.TCP.Error = api.PathNone, "no answer"
+			},
+			[]string{"fail n3: no path answers"},
+			"node rm --force n3",
+		},
+		"a firewall inside": {
+			func(m *Member, _ *Underlay) { m.Peers[0].Outbound.Tun = silent },
+			[]string{"fail n1 -> n2: UDP 198.19.0.2:4789"},
+			"interface shoalnet",
+		},
+		"a peer that has not moved into the network": {
+			func(m *Member, _ *Underlay) { m.Peers[0].Addr, m.Peers[0].Outbound.Tun = "10.0.0.2:2377", silent },
+			[]string{"fail n1 -> n2: UDP"},
+			"let UDP 4789 in on n2",
+		},
+		"offline":        {cutOff(Outer{Error: "no answer"}), []string{"fail n1: reaches no other node, and not n2 at 192.0.2.2:2377 either"}, "TCP 2377 and UDP 2378"},
+		"nothing to try": {cutOff(), []string{"fail n1: reaches no other node"}, "remove no node"},
+		"captive portal": {
+			cutOff(Outer{Error: "no answer"}, Outer{Error: "not TLS", Foreign: true}),
+			[]string{"fail n1: reaches no other node, and something else than n2 answers at 192.0.2.2:2377: a captive portal"},
+			"log in",
+		},
+		"clock in 1970": {cutOff(Outer{Error: "not valid yet", OutOfDate: true}), []string{"fail n1: reaches no other node: by this node's clock"}, "set the clock"},
+		"clock behind":  {cutOff(Outer{Skew: 3 * time.Hour}), []string{"fail n1: reaches no other node, and its clock differs from that of n2 by 3 hours"}, "set the clock"},
+		"only outside":  {cutOff(Outer{}), []string{"fail n1: reaches no other node, although n2 answers"}, `"shoal doctor" on n2`},
+		"removed":       {cutOff(Outer{Error: "node a: " + refusedAsRemoved}), []string{"fail n1: was removed from the cluster"}, "swarm leave"},
+		"to be removed": {
+			func(m *Member, _ *Underlay) { m.Nodes[2] = Node{Name: "n3", Down: true, Removal: now.Add(time.Hour)} },
+			[]string{"warn n3: is Down, and will be removed in 60 minutes"},
+			"--label-rm shoal.remove-after n3",
+		},
+		"not removed": {
+			func(m *Member, _ *Underlay) {
+				m.Nodes[2] = Node{Name: "n3", Down: true, Removal: now, Kept: "it is the home of volume v"}
+			},
+			[]string{"fail n3: is Down, and will not be removed as its label shoal.remove-after asks: it is the home"},
+			"node rm --force n3",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := anywhere()
+			c.change(f.Member, f.Member.Underlay)
+			var got, todos []string
+			for _, one := range Diagnose(f) {
+				if one.Level != OK {
+					got, todos = append(got, fmt.Sprintf("%s %s: %s", one.Level, one.Subject, one.Text)), append(todos, one.Todo)
+				}
+			}
+			if len(got) != len(c.want) {
+				t.Fatalf("got %q, want %q", got, c.want)
+			}
+			for i, want := range c.want {
+				if !strings.HasPrefix(got[i], want) || !strings.Contains(todos[0], c.todo) {
+					t.Errorf("got %q -> %q, want %q -> %q", got[i], todos[0], want, c.todo)
+				}
+			}
+		})
+	}
+}
