@@ -119,7 +119,7 @@ func ownJoinAddress(ctx context.Context, cli *command.CLI) (string, error) {
 	if node.ManagerStatus == nil {
 		return "", fmt.Errorf("node %s is not a manager", id)
 	}
-	return node.ManagerStatus.Addr, nil
+	return joinAddress(ctx, cli, node)
 }
 
 func tokensOf(ctx context.Context, cli *command.CLI, role string) (all []api.JoinToken, err error) {

@@ -93,10 +93,18 @@ type UnderlayAdmission struct {
 
 // offerUnderlay answers a request to join a cluster with a WireGuard network that is not prepared for it.
 func offerUnderlay(cl *api.Cluster, a JoinRequest) (*NodeCredentials, error) {
-	if !slices.Contains(a.Features, api.FeatureUnderlay) {
-		return nil, control.Invalid("the nodes of this cluster are connected by WireGuard (swarm init --wireguard), which the shoal of this machine does not know: upgrade it, and join again")
+	if err := CheckKnowsUnderlay(a.Features); err != nil {
+		return nil, err
 	}
 	return &NodeCredentials{Underlay: &UnderlayAdmission{Underlay: cl.Underlay}}, nil
+}
+
+// CheckKnowsUnderlay refuses a machine of an earlier release.
+func CheckKnowsUnderlay(features []api.Feature) error {
+	if slices.Contains(features, api.FeatureUnderlay) {
+		return nil
+	}
+	return control.Invalid("the nodes of this cluster are connected by WireGuard, which the shoal of this machine does not know: upgrade it, and join again")
 }
 
 // admitToUnderlay gives a new node its address, and completes its credentials.

@@ -52,6 +52,15 @@ func (m *Manager) AnswerJoin(r *http.Request) (any, error) {
 	return adm, err
 }
 
+// ScreenJoin refuses a machine that could not follow this manager to the leader.
+func (m *Manager) ScreenJoin(r *http.Request) error {
+	var a clusterapi.JoinRequest
+	if cl := m.Store.View().Cluster(); cl == nil || !cl.Underlay.On() || json.NewDecoder(r.Body).Decode(&a) != nil {
+		return nil
+	}
+	return clusterapi.CheckKnowsUnderlay(a.Features)
+}
+
 // AnswerToken returns the role that a join token is for, as a JSON string.
 func (m *Manager) AnswerToken(r *http.Request) (any, error) {
 	var token string

@@ -16,11 +16,20 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/ca"
 	"shoal/internal/api"
+	"shoal/internal/link"
 	"shoal/internal/notify"
 )
 
 // In cluster.ProtocolCarry, each end sends the public key that it uses, if it knows the other node. The
 // rest of the connection belongs to the devices.
+
+const (
+	// unacknowledged is how long a connection may deliver nothing before another is tried. A NAT that has a
+	// new address drops its packets without a reset, and TCP would send them again for a quarter of an hour.
+	unacknowledged = 10 * time.Second
+	// keepAlive only frees the relay's end of a lost connection: the devices check one that they use.
+	keepAlive = 10 * time.Minute
+)
 
 // dialRelays keeps a connection to each relay that UDP does not reach, until ctx ends.
 func (o *Outside) dialRelays(ctx context.Context) error {
@@ -54,16 +63,15 @@ func (o *Outside) dialRelays(ctx context.Context) error {
 
 func (o *Outside) keepCarrying(ctx context.Context, relay netip.Addr) {
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
-		began := time.Now()
 		p, conn, err := o.dialRelay(ctx, relay)
 		if err == nil {
-			began = time.Now()
+			began := time.Now()
 			o.log.Info("UDP does not reach a relay; using TCP", zap.String("node", p.NodeID), zap.Stringer("addr", conn.RemoteAddr()))
 			if err = o.carry(ctx, p.NodeID, conn); time.Since(began) > maxRestart {
 				pause = minPause
 			}
 		}
-		o.log.Debug("no TCP connection to a relay; retrying", zap.Stringer("relay", relay), zap.Duration("after", time.Since(began)), zap.Error(err))
+		o.log.Debug("no TCP connection to a relay; retrying", zap.Stringer("relay", relay), zap.Error(err))
 		if !notify.Sleep(ctx, jitter(pause)) {
 			return
 		}
@@ -121,6 +129,10 @@ func (o *Outside) carry(ctx context.Context, nodeID string, conn *tls.Conn) erro
 		return fmt.Errorf("read the key of node %s: %w", nodeID, err)
 	}
 	_ = conn.SetDeadline(time.Time{})
+	if tcp := link.TCP(conn); tcp != nil {
+		giveUpAfter(tcp, unacknowledged)
+		_ = tcp.SetKeepAlivePeriod(keepAlive) // fails only if it is closed
+	}
 	o.introduce(nodeID, theirs.String())
 	return o.cfg.Device.Carry(ctx, p.Addr, conn)
 }

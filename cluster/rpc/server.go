@@ -16,6 +16,7 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/cluster/session"
 	"shoal/internal/routes"
 )
 
@@ -155,7 +156,15 @@ func guarded(by Rules, endpoints []Endpoint) (http.Handler, error) {
 			return
 		}
 		if e.Where == Leader && !by.isLeader(w.Header()) {
-			writeError(w, errdefs.ErrUnavailable.WithMessage("this manager does not lead"))
+			err := errdefs.ErrUnavailable.WithMessage("this manager does not lead")
+			if s, ok := e.Handler.(screened); ok {
+				r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
+				if refusal := s.screen(r); refusal != nil {
+					w.Header().Del(session.LeaderHeader)
+					err = refusal
+				}
+			}
+			writeError(w, err)
 			return
 		}
 		for name, value := range vars {
@@ -163,6 +172,17 @@ func guarded(by Rules, endpoints []Endpoint) (http.Handler, error) {
 		}
 		e.Handler.ServeHTTP(w, r)
 	}), nil
+}
+
+// Screened returns a handler for the leader. On other managers, screen may refuse a request instead of naming
+// the leader to a peer that could not reach it.
+func Screened(h http.Handler, screen func(*http.Request) error) http.Handler {
+	return screened{h, screen}
+}
+
+type screened struct {
+	http.Handler
+	screen func(*http.Request) error
 }
 
 // Identify returns the ID of the node that sent a request.

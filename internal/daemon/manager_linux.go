@@ -122,7 +122,7 @@ func (m *manager) endpoints(probe, epoch answerer, own *images.Source, data *vol
 	return []rpc.Endpoint{
 		rpc.On(post, session.PathSession, rpc.Nodes, rpc.Leader, m.sessions),
 		rpc.On(post, session.PathCall+"{id}", rpc.Nodes, rpc.Leader, m.sessions),
-		rpc.On(post, membership.PathJoin, rpc.Anyone, rpc.Leader, rpc.Answer(m.AnswerJoin)),
+		rpc.On(post, membership.PathJoin, rpc.Anyone, rpc.Leader, rpc.Screened(rpc.Answer(m.AnswerJoin), m.ScreenJoin)),
 		rpc.On(post, membership.PathToken, rpc.Anyone, rpc.Leader, rpc.Answer(m.AnswerToken)),
 		rpc.On(post, membership.PathRenew, rpc.Nodes, rpc.Leader, rpc.Answer(m.AnswerRenew)),
 		rpc.On(post, membership.PathExpired, rpc.Anyone, rpc.Leader, rpc.Answer(m.AnswerExpired)),
