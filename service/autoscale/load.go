@@ -84,7 +84,8 @@ func cpuShare(t Task) (share float64, of string, limited bool) {
 	switch {
 	case limits.NanoCPUs > 0:
 		cores := float64(limits.NanoCPUs) / 1e9
-		return t.Usage.CPU / cores, fmt.Sprintf("the limit of %g cores", cores), true
+		// More than the limit is an error of measurement, which must not add a replica.
+		return min(t.Usage.CPU/cores, 1), fmt.Sprintf("the limit of %g cores", cores), true
 	case reserved.NanoCPUs > 0:
 		cores := float64(reserved.NanoCPUs) / 1e9
 		return t.Usage.CPU / cores, fmt.Sprintf("the reservation of %g cores", cores), false
