@@ -1,6 +1,6 @@
 // Command report formats the output of `go test -json` like that of `go test`:
 // a line per package, and the output of failed tests only. At the end it lists
-// the slowest tests. It exits with 1 if a line of its input is FAIL, which the
+// the slowest tests, and what failed tests said themselves, without the logs of their hosts. It exits with 1 if a line of its input is FAIL, which the
 // Makefile adds when `go test` fails.
 package main
 
@@ -50,6 +50,7 @@ type timed struct {
 type report struct {
 	said   map[test][]string // output of tests that have not ended
 	ended  []timed
+	causes string // the last messages of failed tests
 	failed bool
 }
 
@@ -99,10 +100,20 @@ func (r *report) take(line string) string {
 			r.ended = append(r.ended, timed{t, time.Duration(e.Elapsed * float64(time.Second))})
 		}
 		if e.Action == "fail" {
+			r.causes += causes(e.Test, said)
 			return strings.Join(said, "")
 		}
 	}
 	return ""
+}
+
+// causes returns the first lines of a test's last messages.
+func causes(name string, said []string) (out string) {
+	own := slices.DeleteFunc(slices.Clone(said), func(line string) bool { return !strings.Contains(line, "_test.go:") })
+	for _, line := range own[max(0, len(own)-shown):] {
+		out += name + ": " + strings.TrimLeft(line, " ")
+	}
+	return out
 }
 
 // unfinished returns the output of tests that were running when their package
@@ -123,6 +134,9 @@ func (r *report) slowest(to io.Writer) error {
 	out := "\nThe slowest tests:\n"
 	for _, t := range r.ended[:min(shown, len(r.ended))] {
 		out += fmt.Sprintf("%7.1fs  %s %s\n", t.took.Seconds(), t.pkg, t.name)
+	}
+	if r.causes != "" {
+		out += "\nThe failed tests said:\n" + r.causes
 	}
 	_, err := io.WriteString(to, out)
 	return err

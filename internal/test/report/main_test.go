@@ -36,7 +36,7 @@ func TestReport(t *testing.T) {
 FAIL
 `,
 			out: "    a_test.go:2: no\n    --- FAIL: TestX/y (0.10s)\n--- FAIL: TestX (0.20s)\nFAIL\nFAIL\tshoal/a\t7.9s\nFAIL\n" +
-				table + "    0.2s  shoal/a TestX\n",
+				table + "    0.2s  shoal/a TestX\n\nThe failed tests said:\nTestX/y: a_test.go:2: no\n",
 			failed: true,
 		},
 		{
