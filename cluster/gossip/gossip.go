@@ -147,6 +147,7 @@ type Gossip struct {
 
 	listPings map[uint32]listPing // by their numbers
 	metered   bool                // this node's link
+	online    bool                // it has a session with the leader
 	checked   time.Time           // when it last probed the managers for that reason
 
 	joining chan struct{} // joins in progress: a few are enough, because one node knows all others

@@ -35,6 +35,25 @@ func (g *Gossip) Check(nodeID string) {
 	}
 }
 
+// Online is told when a session with the leader begins and ends. A metered node then probes all
+// others: it may be cut off from some, which no manager can tell it, or have them back.
+func (g *Gossip) Online(yes bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.online == yes {
+		return
+	}
+	if g.online = yes; !g.metered {
+		return
+	}
+	for _, p := range g.peers {
+		if !p.down && (!yes || p.Reachability != Alive) {
+			g.suspect(p)
+			p.recheckNow()
+		}
+	}
+}
+
 // pingedBy handles a ping. A manager sends one to a metered node if it misses the node's
 // heartbeats: perhaps the node's session is with a leader that is lost.
 func (g *Gossip) pingedBy(sender string) {

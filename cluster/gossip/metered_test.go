@@ -75,3 +75,29 @@ func TestMeteredNodeBesideEarlierRelease(t *testing.T) {
 		w.await(2*time.Second, "it is unreachable", func() bool { return w.hosts[0].g.Unreachable(w.hosts[3].id) })
 	})
 }
+
+// TestMeteredNodeIsCutOff: the end of its session shows it which nodes it still reaches, and the next session
+// that the others are back.
+func TestMeteredNodeIsCutOff(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		w.known = func(p *Peer, n int) { p.Metered = n == 3 }
+		w.startAll()
+		defer w.stopAll()
+		m := w.hosts[3].g
+		time.Sleep(5 * time.Second)
+		m.Online(true)
+		lost := func(host int) bool { return m.Unreachable(w.hosts[host].id) }
+		w.setCut(func(from, to int) bool { return from < 2 != (to < 2) })
+		time.Sleep(time.Minute)
+		m.Online(false)
+		w.await(10*time.Second, "it mutes the other side", func() bool { return lost(0) && lost(1) })
+		time.Sleep(100 * time.Second)
+		if lost(2) {
+			t.Error("it mutes the node beside it")
+		}
+		w.setCut(func(int, int) bool { return false })
+		m.Online(true)
+		w.await(time.Second, "the other side is back", func() bool { return !lost(0) && !lost(1) })
+	})
+}

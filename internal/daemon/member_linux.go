@@ -124,7 +124,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	keeper := h.newStayKeeper(plan, l, c.client.AskLeader)
 	in.keeper = keeper
 	client := session.NewClient(session.ClientConfig{
-		Leader: c.client.LeaderTransport, Moved: c.managers.Moved, Apply: in.apply, Outbox: outbox, Online: func(yes bool) { l.online(yes); outside.Online(yes) }, Follow: followedEpoch.Follow, Lost: c.client.LeaderLost, Link: c.client.LeaderLink, Log: log,
+		Leader: c.client.LeaderTransport, Moved: c.managers.Moved, Apply: in.apply, Outbox: outbox, Online: func(yes bool) { l.online(yes); outside.Online(yes); c.hosts.Online(yes) }, Follow: followedEpoch.Follow, Lost: c.client.LeaderLost, Link: c.client.LeaderLink, Log: log,
 		Methods: engine.Methods(), StreamMethods: engine.StreamMethods(),
 	})
 	describe := &describer{id, h.features, h.engine, plan.Credentials, renewer.Changed(), l.net, h.mesh.networkless, l.inUse, l.floating, l.nodenet, outbox, log}

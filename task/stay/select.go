@@ -22,7 +22,7 @@ func Select(s *api.NodeState) *api.NodeState {
 	node.Meta = api.Meta{ID: node.ID}
 	out := &api.NodeState{
 		ClusterID: s.ClusterID, DataPathPort: s.DataPathPort, AddrPools: s.AddrPools, Node: node, Networks: s.Networks,
-		TrustedProxies: s.TrustedProxies, Console: s.Console,
+		TrustedProxies: s.TrustedProxies, Console: s.Console, Underlay: s.Underlay,
 		Tasks: map[string]*api.Assignment{}, Files: map[string]*api.File{}, Pieces: map[string]*api.Chunk{},
 		Endpoints: map[string]*api.Endpoint{}, Remotes: map[string]*api.Remote{}, Peers: map[string]api.Peer{},
 	}
@@ -98,8 +98,12 @@ func selectBackends(out, s *api.NodeState, e *api.Endpoint) *api.Endpoint {
 }
 
 // reachable returns the addresses of a task elsewhere without those on encrypted networks: after a
-// reboot this node has a new key, which only the managers could tell the others.
+// reboot this node has a new key, which only the managers could tell the others. With a WireGuard
+// network between the nodes, its key is on disk.
 func reachable(s *api.NodeState, all []api.Attachment) []api.Attachment {
+	if s.Node.Underlay.Addr.IsValid() {
+		return all
+	}
 	return slices.DeleteFunc(slices.Clone(all), func(at api.Attachment) bool {
 		n := s.Networks[at.NetworkID]
 		return n != nil && n.Encrypted()

@@ -3,6 +3,7 @@ package stay
 import (
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -82,10 +83,26 @@ func TestSelect(t *testing.T) {
 	}
 	expectKeys(t, "certificates", hosts(s), "till.test")
 
+	all.Node.Underlay.Addr = netip.MustParseAddr("198.19.0.2")
+	if r := Select(all).Remotes["till@peer"]; len(r.Networks) != 2 {
+		t.Errorf("a node that keeps its key reaches only %+v", r.Networks)
+	}
+
 	all.Tasks["till@here"].Task.DesiredState = swarm.TaskStateShutdown
 	if s := Select(all); s != nil {
 		t.Errorf("a node without label and tasks that stay keeps %+v", s)
 	}
 	all.Node.Spec.Labels = map[string]string{api.StayLabel: "true"}
 	expectKeys(t, "certificates of a node with the label", hosts(Select(all)), "far.test", "till.test")
+}
+
+// TestFieldsAreDecided fails for a new field of the state: Select has to keep it if networks, mesh or DNS need it.
+func TestFieldsAreDecided(t *testing.T) {
+	kept := []string{"ClusterID", "DataPathPort", "AddrPools", "Underlay", "Node", "Tasks", "Networks", "Endpoints", "Remotes", "Peers", "Files", "Pieces", "TrustedProxies", "Console"}
+	dropped := []string{"Index", "GossipKeys", "Trust", "WireGuardFrom", "ImageGC", "ImageLimit", "Addresses"}
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[api.NodeState]()) {
+		if !slices.Contains(kept, f.Name) && !slices.Contains(dropped, f.Name) {
+			t.Errorf("is NodeState.%s kept after a reboot? Change Select, and list it here", f.Name)
+		}
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -37,11 +38,42 @@ func powerCycle(t *testing.T, h *testbed.Host) {
 func TestSiteWorksAlone(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 2)
-	siteWorksAlone(t, bed, bed.Host(0).LinkDown, bed.Host(0).LinkUp)
+	siteWorksAlone(t, bed, bed.Host(0).LinkDown, bed.Host(0).LinkUp, "db.shop", "till.closed")
 }
 
-// siteWorksAlone needs a manager and two workers, which cut separates.
-func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error) {
+// TestSiteBehindNATWorksAlone does the same with a WireGuard network, where encrypted networks outlast the
+// reboot, and for so long that all pauses between attempts are at their longest. Then a node reboots with its link.
+func TestSiteBehindNATWorksAlone(t *testing.T) {
+	if os.Getenv("SHOAL_SOAK") == "" {
+		t.Skip("takes three minutes: set SHOAL_SOAK")
+	}
+	bed := testbed.Start(t, 3)
+	m, edge, peer := bed.Host(0), bed.Host(1), bed.Host(2)
+	router := testbed.Behind(t, testbed.PortRestricted, edge, peer).Router()
+	testbed.Must(t, m.Shoal("swarm", "init", "--wireguard"))
+	join(t, m, edge, "worker")
+	join(t, m, peer, "worker")
+	siteWorksAlone(t, bed, router.LinkDown, func() error {
+		time.Sleep(90 * time.Second) // the length of the outage
+		return router.LinkUp()
+	}, "db.shop", "db.closed")
+
+	testbed.Eventually(t, patience, running(t, m, "db", 1))
+	before := ids(t, m, "db")
+	powerCycle(t, peer)
+	testbed.Eventually(t, patience, func() error {
+		if db := tasks(t, m, "db")[0]; db.Status.Message != "started again after a reboot" {
+			return fmt.Errorf("db: %+v", db.Status)
+		}
+		return peer.Exec(t.Context(), nil, containerOf(tasks(t, m, "db")[0]), "cat", "/run/secrets/key").Err()
+	})
+	if now := ids(t, m, "db"); !maps.Equal(now, before) {
+		t.Errorf("tasks and containers were %v, and are %v", before, now)
+	}
+}
+
+// siteWorksAlone needs a manager and two workers, which cut separates. The rebooted task must reach the names.
+func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error, names ...string) {
 	m, edge, peer := bed.Host(0), bed.Host(1), bed.Host(2)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(testbed.Must(t, m.Shoal("http", "ca"))))
@@ -53,7 +85,7 @@ func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error) {
 		create(t, m, append(append([]string{"--detach", "--name", name, "--constraint", "node.hostname==" + on.Name}, args...), testbed.WebV1)...)
 	}
 	start("till", edge, "--network", "shop", "--network", "closed", "--secret", "key", "--publish", "8080:80", "--label", "shoal.http=till.test")
-	start("db", peer, "--network", "shop")
+	start("db", peer, "--network", "shop", "--network", "closed", "--secret", "key")
 	start("other", edge)
 	testbed.Eventually(t, patience, running(t, m, "till", 1))
 	// The label reaches a task that runs already.
@@ -72,7 +104,7 @@ func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error) {
 				return fmt.Errorf("port of %s: %+v, %v", h.Name, a, err)
 			}
 		}
-		for _, name := range []string{"db", "till.closed"} {
+		for _, name := range names {
 			if _, err := inside(edge, containerOf(till), "get", "http://"+name+"/"); err != nil {
 				return err
 			}
@@ -102,6 +134,9 @@ func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error) {
 	if err := connect(); err != nil {
 		t.Fatal(err)
 	}
+	back := time.Now()
+	hasRoles(t, m, map[string]string{m.Name: "Ready Leader", edge.Name: "Ready", peer.Name: "Ready"})
+	t.Logf("both nodes are ready %s after the link", time.Since(back).Round(100*time.Millisecond))
 	testbed.Eventually(t, patience, func() error {
 		if rep, err := inside(edge, containerOf(till), "get", "http://db/"); err != nil || rep.Version != "v2" {
 			return fmt.Errorf("db: %+v, %v", rep, err)
