@@ -118,7 +118,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	builds := builder.New(builder.Config{Engine: h.engine, Dir: filepath.Join(h.cfg.DataDir, "builds"), Disk: usage.FileSystemOf, Log: log})
 	engine := &remote.Node{
 		Engine: h.engine, PortOwner: portOwnerOutsideMesh(h.mesh.ServesIPv6, h.mesh.user, h.mesh.http), Listeners: listenersOutside(h.mesh.ServesIPv6, h.mesh.user), Usage: l.usage, FileSystem: h.disk.measure,
-		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Volumes: data, Builder: builds, Log: log,
+		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Volumes: data, Builder: builds, Paths: l.underlay.Status, Log: log,
 	}
 	in := &intake{plan: plan, state: state, peers: c, renewer: renewer, local: l, muter: muter, heard: heard, took: h.metrics.Apply, log: log}
 	keeper := h.newStayKeeper(plan, l, c.client.AskLeader)
@@ -131,7 +131,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 
 	facts := &collect.Node{
 		NodeID: id.NodeID, DataPathPort: id.DataPathPort, State: state.Load, Managers: c.managers, Hosts: c.hosts, Cluster: c.node,
-		Credentials: plan.Credentials, RenewalDue: renewer.Due, Network: l.net, Mesh: h.mesh, Routes: h.mesh.http, Names: l.nameServer, WireGuard: l.wireguard, InUse: l.inUse, Floating: l.floating,
+		Credentials: plan.Credentials, RenewalDue: renewer.Due, Network: l.net, Mesh: h.mesh, Routes: h.mesh.http, Names: l.nameServer, WireGuard: l.wireguard, Underlay: l.nodenet, Paths: l.underlay.Status, InUse: l.inUse, Floating: l.floating,
 		Containers: h.engine.List, HeldBy: engine.HeldBy, FileSystem: h.disk.measure, ImagesStuck: l.images.Stuck, Store: c.store, Session: m.hasSession, Refused: client.Refused, Replaced: m.isReplaced,
 	}
 	prober := collect.NewProber(facts)

@@ -62,6 +62,7 @@ func (p *monitored) facts(ctx context.Context) metrics.Facts {
 		return f
 	}
 	f.Routes = routeFigures(ctx, m.state(), p.router)
+	f.Paths = m.pathFigures(ctx)
 	u := m.usage.Sample(ctx)
 	f.Usage, f.Tasks, f.Session = &u, tasksOf(m.state(), m.usage.Reports()), new(m.session.up.Load())
 	if m.manager == nil {

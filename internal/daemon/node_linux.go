@@ -69,7 +69,7 @@ func (n *node) Status() httpapi.NodeStatus {
 	if m.parts.Welcomed() {
 		s.State = swarm.LocalNodeStateActive
 	}
-	s.Err = cmp.Or(m.facts.Refused(), m.removed())
+	s.Err = cmp.Or(m.facts.Refused(), m.removed(), refusedOutside(m.parts.Outside))
 	if m.manager != nil {
 		if err := m.manager.Replaced(); err != nil {
 			s.State, s.Err = swarm.LocalNodeStateError, err.Error()

@@ -19,7 +19,7 @@ type Underlay struct {
 	Manager bool        // this node is one
 	Ranges  []api.Range // that this host uses for something else
 	Peers   []UnderlayPeer
-	// Outer has the attempts to reach managers outside the network. There are none if some path works.
+	// Outer has the attempts to reach relays outside the network. There are none if some path works.
 	Outer []Outer
 }
 
@@ -30,12 +30,12 @@ type UnderlayPeer struct {
 	Manager, Relay bool // managers are relays, too
 }
 
-// Outer is an attempt to reach a manager at an address outside the WireGuard network.
+// Outer is an attempt to reach a manager or another relay at an address outside the WireGuard network.
 type Outer struct {
 	Name  string
-	Addr  netip.AddrPort
-	Error string // "" if the manager answered
-	// Foreign is set if something answered that is no node of this cluster, and OutOfDate if the manager's
+	Addr  string // host:port
+	Error string // "" if it answered
+	// Foreign is set if something answered that is no node of this cluster, and OutOfDate if the relay's
 	// certificate is not valid by this node's clock.
 	Foreign, OutOfDate bool
 	Skew               time.Duration // how far its clock is ahead, if it answered
@@ -238,7 +238,7 @@ func (f *findings) cutOff(self string, u *Underlay) {
 			"open any web page from this network, and log in if it asks; or have its firewall pass TCP to that address unchanged")
 	case some(func(Outer) bool { return true }):
 		f.fail(CheckPaths, self, fmt.Sprintf("%s, and not %s at %s either: %s", none, o.Name, o.Addr, oneLine(o.Error)),
-			fmt.Sprintf("see that this host is online, and that the manager is up, and lets TCP %d and UDP %d in", o.Addr.Port(), u.Port))
+			fmt.Sprintf("see that this host is online, and that %s is up, and lets TCP %s and UDP %d in", o.Name, port(o.Addr), u.Port))
 	default:
 		f.fail(CheckPaths, self, none, fmt.Sprintf("see that this host is online, and lets UDP %d in; remove no node, and do not force a new cluster, before that is settled", u.Port))
 	}

@@ -40,7 +40,7 @@ func TestPaths(t *testing.T) {
 	cutOff := func(outer ...Outer) func(*Member, *Underlay) {
 		return func(m *Member, u *Underlay) {
 			for i := range outer {
-				outer[i].Name, outer[i].Addr = "n2", endpoints("192.0.2.2:2377")[0]
+				outer[i].Name, outer[i].Addr = "n2", "192.0.2.2:2377"
 			}
 			u.Status.Paths, u.Outer = nil, outer
 			m.Peers[0].Outbound.TCP.Error, m.Peers[1].Outbound.TCP.Error = "no answer", "no answer"

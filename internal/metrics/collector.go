@@ -45,6 +45,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	for i := range f.Routes {
 		s.route(&f.Routes[i])
 	}
+	for _, p := range f.Paths {
+		s.path(p)
+	}
 	if f.Raft != nil {
 		s.raft(f.Raft)
 		c.metrics.Commit.Collect(to)
@@ -146,6 +149,15 @@ func (s sink) route(r *Route) {
 	s.to <- prometheus.MustNewConstHistogram(d, r.Count, r.Seconds, r.Durations, values...)
 	s.gauge("shoal_http_requests_open", "Requests of an HTTP route that are being answered on this node, with open WebSockets.", float64(r.Open), labels...)
 	s.counter("shoal_http_retries_total", "Requests of an HTTP route that were sent to a task again, because the first had not got them.", float64(r.Retries), labels...)
+}
+
+func (s sink) path(p Path) {
+	labels := []string{"peer", p.Hostname, "peer_id", p.NodeID} // hostnames may repeat
+	s.gauge("shoal_path_info", "How this node reaches another in the WireGuard network: direct, tcp, relay or none.", 1, append(labels[:4:4], "kind", string(p.Kind))...)
+	if p.RTT > 0 {
+		s.gauge("shoal_path_round_trip_seconds", "Round trip to another node.", p.RTT.Seconds(), labels...)
+		s.gauge("shoal_path_loss_ratio", "Share of the last round trips to another node that were lost.", p.Loss, labels...)
+	}
 }
 
 func (s sink) raft(r *Raft) {

@@ -29,9 +29,16 @@ type Facts struct {
 	Usage    *api.NodeUsage  // nil outside a cluster
 	Tasks    map[string]Task // by ID: names of the tasks in Usage, and of others of this node
 	Routes   []Route         // HTTP routes of this node
+	Paths    []Path          // through the WireGuard network, as far as they are in use
 	Session  *bool           // whether the node has a session with the leader; nil outside a cluster
 	Raft     *Raft           // nil on a worker
 	Cluster  *Cluster        // nil unless this manager leads
+}
+
+// Path is how this node reaches another.
+type Path struct {
+	api.Path
+	NodeID, Hostname string
 }
 
 // Task is what a node knows of one of its tasks.

@@ -39,6 +39,7 @@ func all(context.Context) Facts {
 			{Service: "web", Name: "web", Requests: [6]uint64{1, 0, 5}, Durations: map[float64]uint64{.1: 4, 1: 5}, Count: 6, Seconds: 3.5, Open: 2},
 			{Service: "web", Name: "api"},
 		},
+		Paths:   []Path{{api.Path{Kind: api.PathRelay, RTT: time.Second / 4}, "a", "pi"}, {api.Path{Kind: api.PathNone}, "b", "pi"}},
 		Cluster: &Cluster{Sessions: 1, Nodes: map[string]int{"ready": 1}, Services: []Service{{"web", 2, 1}}},
 	}
 }
@@ -88,6 +89,9 @@ func TestConventions(t *testing.T) {
 	}
 	if opened := families["shoal_port_connections_opened_total"].GetMetric(); len(opened) != 1 || opened[0].GetCounter().GetValue() != 7 {
 		t.Errorf("of two ports, %v is counted, want 7 connections of one", opened)
+	}
+	if trips := families["shoal_path_round_trip_seconds"].GetMetric(); len(trips) != 1 || trips[0].GetGauge().GetValue() != 0.25 {
+		t.Errorf("round trips are %v, want 0.25 s of the one path that works", trips)
 	}
 	statuses := map[string]float64{}
 	for _, m := range families["shoal_http_requests_total"].GetMetric() {

@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/clusterapi"
 	"shoal/cluster/gossip"
+	"shoal/cluster/nodenet"
 	"shoal/cluster/rpc"
 	"shoal/cluster/store"
 	"shoal/internal/alert"
@@ -47,8 +48,9 @@ type Node struct {
 	Mesh       interface{ Differs() (string, error) }
 	Routes     Routes
 	Names      interface{ Problem() string }
-	WireGuard  *wireguard.Device // nil if encrypted networks are not possible
-	Underlay   Underlay          // nil if the node cannot be part of one
+	WireGuard  *wireguard.Device                                                   // nil if encrypted networks are not possible
+	Underlay   *nodenet.Network                                                    // nil if the node cannot be part of one
+	Paths      func(ctx context.Context, measure bool) (api.UnderlayStatus, error) // through Underlay
 	InUse      *inuse.Watcher
 	Floating   interface{ HeldAddrs() []api.HeldAddr }
 	Containers func(ctx context.Context, clusterID string) ([]task.Container, error)
@@ -90,7 +92,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 	} else {
 		state = n.remembered()
 	}
-	parts.Go(func() { f.Underlay = n.underlayFacts(ctx) })
+	parts.Go(func() { f.Underlay = n.underlayFacts(ctx, state) })
 	parts.Go(func() { f.Peers = n.examineAll(ctx, state) })
 	parts.Wait()
 	for _, p := range f.Peers {

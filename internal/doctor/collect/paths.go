@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -24,73 +23,58 @@ const (
 	pathsTime = 4 * time.Second
 )
 
-// Underlay is this node's part of the WireGuard network between nodes.
-type Underlay interface {
-	// Network returns the cluster's, and its other nodes, also before the managers are reached. It is zero if the
-	// node is not part of one.
-	Network() (api.Underlay, []UnderlayPeer)
-	Status(ctx context.Context, measure bool) (api.UnderlayStatus, error)
-}
-
-// UnderlayPeer is another node of the WireGuard network.
-type UnderlayPeer struct {
-	doctor.UnderlayPeer
-	NodeID    string
-	Endpoints []netip.AddrPort // of its TLS port outside
-}
+func (n *Node) inUnderlay() bool { return n != nil && n.Underlay != nil && n.Underlay.View().On() }
 
 // limit returns how long a check with other nodes may take.
 func (n *Node) limit(d time.Duration) time.Duration {
-	if n != nil && n.Underlay != nil {
-		if network, _ := n.Underlay.Network(); network.On() {
-			return slowLinks * d
-		}
+	if n.inUnderlay() {
+		return slowLinks * d
 	}
 	return d
 }
 
 // underlayFacts measures the paths to all other nodes; nil without a WireGuard network.
-func (n *Node) underlayFacts(ctx context.Context) *doctor.Underlay {
-	if n.Underlay == nil {
+func (n *Node) underlayFacts(ctx context.Context, s *api.NodeState) *doctor.Underlay {
+	if !n.inUnderlay() {
 		return nil
 	}
-	network, peers := n.Underlay.Network()
-	if !network.On() {
-		return nil
+	view := n.Underlay.View()
+	u := &doctor.Underlay{Underlay: view.Underlay, Manager: n.Store != nil, Ranges: n.InUse.Ranges()}
+	for _, p := range view.Peers {
+		u.Peers = append(u.Peers, doctor.UnderlayPeer{Name: nameIn(s, p.NodeID), Addr: p.Addr, Manager: p.Manager, Relay: p.Relay})
 	}
-	u := &doctor.Underlay{Underlay: network, Manager: n.Store != nil, Ranges: n.InUse.Ranges()}
-	slices.SortFunc(peers, func(a, b UnderlayPeer) int { return cmp.Compare(a.Name, b.Name) })
-	for _, p := range peers {
-		u.Peers = append(u.Peers, p.UnderlayPeer)
-	}
+	slices.SortFunc(u.Peers, func(a, b doctor.UnderlayPeer) int { return cmp.Compare(a.Name, b.Name) })
 	measuring, cancel := context.WithTimeout(ctx, pathsTime)
 	defer cancel()
 	var err error
-	if u.Status, err = n.Underlay.Status(measuring, true); err != nil {
+	if u.Status, err = n.Paths(measuring, true); err != nil {
 		u.Error = err.Error()
 	} else if !slices.ContainsFunc(u.Status.Paths, doctor.Works) {
-		u.Outer = n.tryOutside(ctx, peers)
+		u.Outer = n.tryOutside(ctx, s, view.Peers)
 	}
 	return u
 }
 
-// tryOutside asks all managers at once, at their addresses outside the WireGuard network.
-func (n *Node) tryOutside(ctx context.Context, peers []UnderlayPeer) (out []doctor.Outer) {
+func nameIn(s *api.NodeState, nodeID string) string { return cmp.Or(s.Peers[nodeID].Hostname, nodeID) }
+
+// tryOutside asks managers and other relays at once, at their addresses outside the WireGuard network.
+func (n *Node) tryOutside(ctx context.Context, s *api.NodeState, peers []api.UnderlayPeer) (out []doctor.Outer) {
 	ctx, cancel := context.WithTimeout(ctx, n.limit(peersTime))
 	defer cancel()
 	var ids []string
 	for _, p := range peers {
-		for _, at := range p.Endpoints {
-			if p.Manager {
-				out, ids = append(out, doctor.Outer{Name: p.Name, Addr: at}), append(ids, p.NodeID)
-			}
+		if !p.Relay {
+			continue
+		}
+		for _, at := range n.Underlay.OuterAddrs(p) {
+			out, ids = append(out, doctor.Outer{Name: nameIn(s, p.NodeID), Addr: at}), append(ids, p.NodeID)
 		}
 	}
 	var all sync.WaitGroup
 	for i := range out {
 		all.Go(func() {
 			o := &out[i]
-			e, rtt, err := n.exchange(ctx, nil, netkit.NewProbeID(), ids[i], o.Addr.String(), nil)
+			e, rtt, err := n.exchange(ctx, nil, netkit.NewProbeID(), ids[i], o.Addr, nil)
 			if err != nil {
 				o.Error = reason(err)
 				o.Foreign, o.OutOfDate = handshakeFailure(err)
