@@ -239,10 +239,10 @@ func (n *Network) apply(ctx context.Context) error {
 }
 
 const (
-	// minPause and maxPause bound the backoff of everything that is tried again.
+	// minPause and maxPause bound the backoff of connections.
 	minPause, maxPause = 250 * time.Millisecond, time.Minute
-	// maxRestart is the longest pause before the device is set again.
-	maxRestart = 5 * time.Second
+	// minRetry and maxRestart bound the pause before the device is set again.
+	minRetry, maxRestart = 50 * time.Millisecond, 5 * time.Second
 	// lookEvery is how often the node looks for its outer addresses. The device notices new ones at once,
 	// and tells its peers: these are for nodes that have no path yet.
 	lookEvery = 15 * time.Second
@@ -264,16 +264,22 @@ func (n *Network) Run(ctx context.Context) error {
 	var (
 		ended   chan error // nil while nothing is watched
 		since   time.Time  // of the last Watch
-		pause   time.Duration
+		pause   time.Duration // before the next start
+		retry   time.Duration // before the next attempt after an error
 		problem string
 	)
 	for {
 		var again <-chan time.Time
 		if err := n.apply(ctx); err == nil {
-			problem = ""
-		} else if again = time.After(maxRestart); err.Error() != problem && ctx.Err() == nil {
-			problem = err.Error()
-			n.log.Error("cannot update the WireGuard network; retrying", zap.Error(err))
+			problem, retry = "", 0
+		} else {
+			// The first error may only be that of a process that is just ending.
+			if retry > 0 && err.Error() != problem && ctx.Err() == nil {
+				problem = err.Error()
+				n.log.Error("cannot update the WireGuard network; retrying", zap.Error(err))
+			}
+			retry = min(max(2*retry, minRetry), maxRestart)
+			again = time.After(retry)
 		}
 		if ended == nil && n.set.Addr.IsValid() {
 			result := make(chan error, 1)

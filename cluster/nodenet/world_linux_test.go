@@ -29,12 +29,16 @@ import (
 type device struct {
 	config    atomic.Pointer[underlay.Config]
 	sets      atomic.Int32
+	dying atomic.Bool // the next Set still reaches the old process
 	carried   atomic.Int32
 	unreached chan []netip.Addr
 	crash     chan struct{}
 }
 
 func (d *device) Set(_ context.Context, c underlay.Config) error {
+	if d.dying.Swap(false) {
+		return errors.New("connection reset")
+	}
 	d.config.Store(&c)
 	d.sets.Add(1)
 	return nil
@@ -46,6 +50,7 @@ func (d *device) Watch(ctx context.Context, unreached func([]netip.Addr)) error 
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-d.crash:
+			d.dying.Store(true)
 			return errors.New("crashed")
 		case relays := <-d.unreached:
 			unreached(relays)
