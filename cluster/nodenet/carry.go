@@ -66,7 +66,6 @@ func (o *Outside) keepCarrying(ctx context.Context, relay netip.Addr) {
 		p, conn, err := o.dialRelay(ctx, relay)
 		if err == nil {
 			began := time.Now()
-			o.log.Info("UDP does not reach a relay; using TCP", zap.String("node", p.NodeID), zap.Stringer("addr", conn.RemoteAddr()))
 			if err = o.carry(ctx, p.NodeID, conn); time.Since(began) > maxRestart {
 				pause = minPause
 			}
@@ -133,6 +132,9 @@ func (o *Outside) carry(ctx context.Context, nodeID string, conn *tls.Conn) erro
 		giveUpAfter(tcp, unacknowledged)
 		_ = tcp.SetKeepAlivePeriod(keepAlive) // fails only if it is closed
 	}
-	o.introduce(nodeID, theirs.String())
+	if o.Offline() { // with a session it knows better: a lost manager has the node ID of its successor
+		o.introduce(nodeID, theirs.String())
+	}
+	o.log.Info("exchanging packets with a node over TCP", zap.String("node", nodeID), zap.Stringer("addr", conn.RemoteAddr()))
 	return o.cfg.Device.Carry(ctx, p.Addr, conn)
 }

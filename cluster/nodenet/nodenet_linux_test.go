@@ -134,17 +134,34 @@ func TestCarry(t *testing.T) {
 	}
 	n.device.unreached <- []netip.Addr{relay.self.Addr}
 	w.until("both devices have the connection", carried(1))
-	w.until("both have the keys that it has shown", func() bool { return n.device.accepts(relay) && relay.device.accepts(n) })
+	relay.mu.Lock()
+	if len(relay.introduced) > 0 {
+		t.Error("a node with a session accepts a key that the leader has not named")
+	}
+	relay.mu.Unlock()
 	n.device.unreached <- nil
 	w.until("it ends when UDP works", carried(0))
 
 	n.device.unreached <- []netip.Addr{relay.self.Addr}
 	w.until("there is a new one", carried(1))
 	relay.tell(2)
-	w.until("it ends when the node is removed", func() bool { return carried(0)() && !relay.device.accepts(n) })
+	w.until("it ends when the node is removed", func() bool { return carried(0)() && len(relay.device.config.Load().Peers) == 0 })
 	_, conn, err := n.dialRelay(t.Context(), relay.self.Addr)
 	w.must(err)
 	if err := n.carry(t.Context(), "m1", conn); err == nil || !strings.Contains(err.Error(), "read the key of node m1") {
 		t.Errorf("a removed node: %v", err)
 	}
+}
+
+// TestRelayThatWasAway: it can connect to no other node, and learns their keys when they connect to it.
+func TestRelayThatWasAway(t *testing.T) {
+	w := newWorld(t)
+	relay, n := w.start("m1"), w.start("m2")
+	behindNAT := n.stale()
+	behindNAT.Endpoints = nil
+	n.tell(9, relay.self)
+	relay.tell(1, behindNAT)
+	relay.Online(false)
+	n.device.unreached <- []netip.Addr{relay.self.Addr}
+	w.until("it has the key", func() bool { return relay.device.accepts(n) })
 }

@@ -29,7 +29,7 @@ import (
 type device struct {
 	config    atomic.Pointer[underlay.Config]
 	sets      atomic.Int32
-	dying atomic.Bool // the next Set still reaches the old process
+	dying     atomic.Bool // the next Set still reaches the old process
 	carried   atomic.Int32
 	unreached chan []netip.Addr
 	crash     chan struct{}

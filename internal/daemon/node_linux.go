@@ -62,6 +62,7 @@ func (n *node) Status() httpapi.NodeStatus {
 	if m.peers != nil {
 		s.RemoteManagers = m.peers.managers.List()
 	}
+	s.RemoteManagers = m.outerAddrs(s.RemoteManagers)
 	if m.parts.Locked != nil {
 		s.State = swarm.LocalNodeStateLocked
 		return s

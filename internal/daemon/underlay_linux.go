@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
@@ -59,6 +60,21 @@ func (m *member) startUnderlay(ctx context.Context) error {
 		m.log.Error("cannot start the WireGuard network; retrying", zap.Error(err))
 	}
 	return nil
+}
+
+// outerAddrs returns managers with the addresses at which machines outside the WireGuard network reach them.
+func (m *member) outerAddrs(managers []swarm.Peer) []swarm.Peer {
+	managers = slices.Clone(managers)
+	for i, manager := range managers {
+		p, _ := m.nodenet.View().Peer(manager.NodeID)
+		if manager.NodeID == m.parts.Record.Get().NodeID {
+			p.Endpoints = m.nodenet.Endpoints()
+		}
+		if len(p.Endpoints) > 0 {
+			managers[i].Addr = p.Endpoints[0].String()
+		}
+	}
+	return managers
 }
 
 // followUnderlay makes a manager answer nodes that have no session, and returns the work that gives its
