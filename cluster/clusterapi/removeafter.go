@@ -43,12 +43,9 @@ func WhyKept(v *store.View, n *api.Node) string {
 			return "it is the home of volume " + u.Name
 		}
 	}
-	if n.Status.Message == control.NodeLeft {
-		return "" // its tasks have ended
-	}
 	for t := range v.Tasks.By(store.ByNode, n.ID) {
-		s, ok := v.Services.Get(t.ServiceID)
-		if ok && t.Expected() && !api.Terminal(t.Status.State) && (n.Spec.Labels[api.StayLabel] == "true" || s.Spec.Labels[api.StayLabel] == "true") {
+		s, _ := v.Services.Get(t.ServiceID)
+		if r, _ := v.Revisions.Get(t.Revision); api.StaysOnDownNode(t, s, r, n) {
 			return "task " + api.SlotName(s.Spec.Name, t) + " stays there (" + api.StayLabel + ")"
 		}
 	}

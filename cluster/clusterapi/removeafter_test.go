@@ -98,7 +98,11 @@ func TestRemoveAfterKeeps(t *testing.T) {
 		web, till := &api.Service{Meta: api.Meta{ID: "web"}}, &api.Service{Meta: api.Meta{ID: "till"}}
 		web.Spec.Name, till.Spec.Name, till.Spec.Labels = "web", "till", map[string]string{api.StayLabel: "true"}
 		task := func(service, node string) *api.Task {
-			return &api.Task{Meta: api.Meta{ID: service}, ServiceID: service, Slot: 1, NodeID: node, DesiredState: swarm.TaskStateRunning}
+			w.Put(&api.Revision{Meta: api.Meta{ID: service}, ServiceID: service})
+			return &api.Task{
+				Meta: api.Meta{ID: service}, ServiceID: service, Revision: service, Slot: 1, NodeID: node,
+				DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning},
+			}
 		}
 		w.Put(volume, web, till, task("web", "edge"), task("till", "till"))
 		w.after(2*time.Hour, "edge", "home", "manager", "till")

@@ -3,6 +3,7 @@ package control
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -176,8 +177,11 @@ func joinTokenChanges(was, is []api.JoinToken) (out []string) {
 		if !t.Expires.IsZero() {
 			until = "until " + t.Expires.Format(time.RFC3339)
 		}
-		out = append(out, fmt.Sprintf("join token %s for %ss %s", t.ID, t.Role, until))
-		out = append(out, specs.NameChanges("its label ", nil, t.Labels)...)
+		text := fmt.Sprintf("join token %s for %ss %s", t.ID, t.Role, until)
+		if len(t.Labels) > 0 {
+			text += " with labels " + strings.Join(slices.Sorted(maps.Keys(t.Labels)), " ")
+		}
+		out = append(out, text)
 	}
 	return out
 }

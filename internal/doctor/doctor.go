@@ -82,7 +82,9 @@ func Diagnose(f Facts) []Finding {
 		if !out.removed(f.Name, m.Peers) {
 			out.reach(f.Name, out.paths(f.Name, m.Underlay, m.Peers))
 			out.clocks(m.Peers)
-			out.raft(m)
+			if !m.Underlay.isCutOff() { // the managers may be well, and must not be replaced
+				out.raft(m)
+			}
 		}
 		out.nodes(m.Nodes, f.Now)
 		out.encryption(m.Encryption, f.Now)

@@ -98,7 +98,7 @@ func (f *findings) peer(self string, p Peer) {
 	// Inside the WireGuard network, only the two hosts' own firewalls see ports.
 	open := func(todo string) string {
 		if p.inside {
-			return "a path exists, so a firewall on one of the two hosts is likely to drop it: let everything pass on interface shoalnet, here and on " + p.Name()
+			return "a path exists: see that interface shoalnet is up, and that the hosts' own firewalls let everything pass on it, here and on " + p.Name()
 		}
 		return todo
 	}

@@ -78,6 +78,11 @@ func (u *Underlay) pathTo(addr netip.Addr) api.Path {
 	return api.Path{To: addr, Kind: api.PathNone}
 }
 
+// isCutOff reports whether no other node is reached, and this node is the likely cause.
+func (u *Underlay) isCutOff() bool {
+	return u != nil && (u.Error != "" || !slices.ContainsFunc(u.Status.Paths, Works) && (len(u.Outer) > 0 || len(u.Peers) > 1))
+}
+
 // names returns the peers whose path passes a test.
 func (u *Underlay) names(test func(UnderlayPeer, api.Path) bool) (names []string) {
 	for _, p := range u.Peers {
@@ -108,7 +113,7 @@ func (f *findings) paths(self string, u *Underlay, peers []Peer) []Peer {
 	case u.Error != "":
 		f.fail(CheckPaths, self, "the process of the WireGuard network does not answer, so no other node is reached: "+oneLine(u.Error),
 			"the daemon starts it again within seconds; if this stays, its log says why: the process needs /dev/net/tun, and UDP port "+fmt.Sprint(u.Port)+" for itself")
-	case !slices.ContainsFunc(u.Status.Paths, Works) && (len(u.Outer) > 0 || len(u.Peers) > 1):
+	case u.isCutOff():
 		f.cutOff(self, u)
 	default:
 		for _, p := range u.Peers {
@@ -238,7 +243,7 @@ func (f *findings) cutOff(self string, u *Underlay) {
 			"open any web page from this network, and log in if it asks; or have its firewall pass TCP to that address unchanged")
 	case some(func(Outer) bool { return true }):
 		f.fail(CheckPaths, self, fmt.Sprintf("%s, and not %s at %s either: %s", none, o.Name, o.Addr, oneLine(o.Error)),
-			fmt.Sprintf("see that this host is online, and that %s is up, and lets TCP %s and UDP %d in", o.Name, port(o.Addr), u.Port))
+			fmt.Sprintf(`see that this host is online, and that %s is up, and lets TCP %s and UDP %d in; if the managers are lost for good, "shoal swarm init --force-new-cluster" on one that is left`, o.Name, port(o.Addr), u.Port))
 	default:
 		f.fail(CheckPaths, self, none, fmt.Sprintf("see that this host is online, and lets UDP %d in; remove no node, and do not force a new cluster, before that is settled", u.Port))
 	}

@@ -43,6 +43,7 @@ func TestPaths(t *testing.T) {
 				outer[i].Name, outer[i].Addr = "n2", "192.0.2.2:2377"
 			}
 			u.Status.Paths, u.Outer = nil, outer
+			m.Raft.Leader, m.Peers[0].Leader, m.Peers[1].Leader = "", "", ""
 			m.Peers[0].Outbound.TCP.Error, m.Peers[1].Outbound.TCP.Error = "no answer", "no answer"
 		}
 	}
