@@ -243,7 +243,7 @@ func (f *findings) cutOff(self string, u *Underlay) {
 			"open any web page from this network, and log in if it asks; or have its firewall pass TCP to that address unchanged")
 	case some(func(Outer) bool { return true }):
 		f.fail(CheckPaths, self, fmt.Sprintf("%s, and not %s at %s either: %s", none, o.Name, o.Addr, oneLine(o.Error)),
-			fmt.Sprintf(`see that this host is online, and that %s is up, and lets TCP %s and UDP %d in; if the managers are lost for good, "shoal swarm init --force-new-cluster" on one that is left`, o.Name, port(o.Addr), u.Port))
+			fmt.Sprintf(`see that this host is online, and that %s is up, and lets TCP %s and UDP %d in; only if the managers are lost for good, "shoal swarm init --force-new-cluster" on one that is left`, o.Name, port(o.Addr), u.Port))
 	default:
 		f.fail(CheckPaths, self, none, fmt.Sprintf("see that this host is online, and lets UDP %d in; remove no node, and do not force a new cluster, before that is settled", u.Port))
 	}
