@@ -345,7 +345,7 @@ func newHarness(t *testing.T, dockerHost string) *harness {
 // found creates a cluster and starts the fake orchestrator.
 func (h *harness) found() {
 	h.t.Helper()
-	if _, err := h.node.Init(context.Background(), swarm.InitRequest{}); err != nil {
+	if _, err := h.node.Init(context.Background(), api.InitRequest{}); err != nil {
 		h.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"shoal/cluster/store"
@@ -23,7 +22,7 @@ func fuzzServer(f *testing.F) *server {
 	if err != nil {
 		f.Fatal(err)
 	}
-	if _, err := node.Init(context.Background(), swarm.InitRequest{}); err != nil {
+	if _, err := node.Init(context.Background(), api.InitRequest{}); err != nil {
 		f.Fatal(err)
 	}
 	return handler.(*server)
