@@ -208,6 +208,9 @@ func open(o api.Object) {
 		o.Description.Hostname, o.Spec.Role, o.Spec.Availability = "n1", swarm.NodeRoleWorker, swarm.NodeAvailabilityActive
 	case *api.Cluster:
 		o.Spec.Name = "default"
+		for i := range o.ExtraTokens {
+			o.ExtraTokens[i].ID, o.ExtraTokens[i].Role = api.NewID(), swarm.NodeRoleWorker
+		}
 	case *api.File:
 		o.Of, o.Spec.Name = api.KindSecret, "db"
 	case *api.Network:
