@@ -28,7 +28,7 @@ func swarmOf(t *testing.T, managers, workers int, opts ...testbed.Option) *testb
 	return bed
 }
 
-func join(t *testing.T, to, h *testbed.Host, role string) {
+func join(t testing.TB, to, h *testbed.Host, role string) {
 	t.Helper()
 	token := strings.TrimSpace(testbed.Must(t, to.Shoal("swarm", "join-token", "-q", role)))
 	testbed.Must(t, h.Shoal("swarm", "join", "--token", token, to.IP.String()+":2377"))
