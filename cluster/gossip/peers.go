@@ -234,12 +234,13 @@ func (g *Gossip) hint(id string, addr netip.AddrPort) {
 
 // broadcastPing sends a ping to this node's network segments while any node is
 // unreachable, so that nodes that moved at the same time find each other. Every
-// receiver answers, so the interval grows with time.
+// receiver answers, so the interval grows with time. Addresses in the WireGuard
+// network never change.
 func (g *Gossip) broadcastPing(now time.Time) {
 	g.mu.Lock()
 	list, missing := g.list, false
 	for _, p := range g.peers {
-		missing = missing || p.Reachability == Unreachable || p.Reachability == Unknown && p.silent
+		missing = missing || !p.underlay && (p.Reachability == Unreachable || p.Reachability == Unknown && p.silent)
 	}
 	since := now.Sub(g.lost)
 	if d := now.Sub(g.moved); d < since {
