@@ -24,8 +24,11 @@ import (
 // rest of the connection belongs to the devices.
 
 const (
-	// unacknowledged is how long a connection may deliver nothing before another is tried. A NAT that has a
-	// new address drops its packets without a reset, and TCP would send them again for a quarter of an hour.
+	// redialAfter is how long a connection may deliver nothing before another is tried, besides the time that
+	// dialing took. A NAT that has a new address drops its packets without a reset, and TCP would send them
+	// again for a quarter of an hour. The new connection must work before gossip reports the node as gone.
+	redialAfter = time.Second
+	// unacknowledged is that limit at the relay's end, which cannot dial, and the most at the other.
 	unacknowledged = 10 * time.Second
 	// keepAlive only frees the relay's end of a lost connection: the devices check one that they use.
 	keepAlive = 10 * time.Minute
@@ -63,10 +66,12 @@ func (o *Outside) dialRelays(ctx context.Context) error {
 
 func (o *Outside) keepCarrying(ctx context.Context, relay netip.Addr) {
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
+		dialed := time.Now()
 		p, conn, err := o.dialRelay(ctx, relay)
 		if err == nil {
 			began := time.Now()
-			if err = o.carry(ctx, p.NodeID, conn); time.Since(began) > maxRestart {
+			limit := min(redialAfter+began.Sub(dialed), unacknowledged)
+			if err = o.carry(ctx, p.NodeID, conn, limit); time.Since(began) > maxRestart {
 				pause = minPause
 			}
 		}
@@ -96,13 +101,14 @@ func (o *Outside) dialRelay(ctx context.Context, relay netip.Addr) (api.Underlay
 func (o *Outside) acceptCarry(ctx context.Context, conn *tls.Conn) {
 	id, err := ca.PeerIdentity(new(conn.ConnectionState()))
 	if err == nil {
-		err = o.carry(ctx, id.NodeID, conn)
+		err = o.carry(ctx, id.NodeID, conn, unacknowledged)
 	}
 	o.log.Debug("a node's TCP connection for packets has ended", zap.String("node", id.NodeID), zap.Error(err))
 }
 
-// carry gives a connection to the device until it or ctx ends, or the node is removed. It closes conn.
-func (o *Outside) carry(ctx context.Context, nodeID string, conn *tls.Conn) error {
+// carry gives a connection to the device until it or ctx ends, the node is removed, or nothing is
+// acknowledged within limit. It closes conn.
+func (o *Outside) carry(ctx context.Context, nodeID string, conn *tls.Conn, limit time.Duration) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	defer closeWith(ctx, conn)()
@@ -129,7 +135,7 @@ func (o *Outside) carry(ctx context.Context, nodeID string, conn *tls.Conn) erro
 	}
 	_ = conn.SetDeadline(time.Time{})
 	if tcp := link.TCP(conn); tcp != nil {
-		giveUpAfter(tcp, unacknowledged)
+		giveUpAfter(tcp, limit)
 		_ = tcp.SetKeepAlivePeriod(keepAlive) // fails only if it is closed
 	}
 	if o.Offline() { // with a session it knows better: a lost manager has the node ID of its successor

@@ -148,7 +148,7 @@ func TestCarry(t *testing.T) {
 	w.until("it ends when the node is removed", func() bool { return carried(0)() && len(relay.device.config.Load().Peers) == 0 })
 	_, conn, err := n.dialRelay(t.Context(), relay.self.Addr)
 	w.must(err)
-	if err := n.carry(t.Context(), "m1", conn); err == nil || !strings.Contains(err.Error(), "read the key of node m1") {
+	if err := n.carry(t.Context(), "m1", conn, unacknowledged); err == nil || !strings.Contains(err.Error(), "read the key of node m1") {
 		t.Errorf("a removed node: %v", err)
 	}
 }
