@@ -7,8 +7,9 @@ import (
 // NodeLeft is the status message of a node that left.
 const NodeLeft = "the node left the swarm"
 
-// StayingError is what clients see as the error of a task that stays on a node that is DOWN.
-const StayingError = "its node is down; it is not replaced (" + StayLabel + ")"
+// StayingError is what clients see as the error of a task that stays on a node that is DOWN. It fits
+// into the column of "service ps".
+const StayingError = "its node is down (" + StayLabel + ")"
 
 // Stays reports whether the node has StayLabel.
 func (n *Node) Stays() bool { return n != nil && n.Spec.Labels[StayLabel] == "true" }
