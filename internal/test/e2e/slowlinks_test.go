@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -69,9 +68,8 @@ func TestSlowLinks(t *testing.T) {
 		before[h.Name] = len(alarms(t, h))
 	}
 
-	rounds, _ := strconv.Atoi(os.Getenv(soakEnv))
 	began := time.Now()
-	for i := range 3 * max(1, rounds) {
+	for i := range 3 * rounds(t, 1) {
 		testbed.Must(t, h2.Shoal("node", "update", "--label-add", fmt.Sprint("round=", i), h3.Name))
 	}
 	t.Logf("watched for %s", time.Since(began).Round(time.Second))
