@@ -53,7 +53,7 @@ func sorted(peers []api.UnderlayPeer) []api.UnderlayPeer {
 }
 
 func newView(u api.Underlay, at Position, self *api.Node) View {
-	return View{Underlay: u, Position: at, Addr: self.Underlay.Addr, Metered: self.Spec.Labels[api.MeteredLabel] == "true"}
+	return View{Underlay: u, Position: at, Addr: self.Underlay.Addr, Metered: self.Metered()}
 }
 
 // viewOfState returns the view in a state that the leader sent.
@@ -110,7 +110,7 @@ func (v View) withRelays(at Position, relays []api.UnderlayPeer) View {
 func (v View) sameNetwork(o View) bool {
 	return v.Underlay == o.Underlay && v.Addr == o.Addr && v.Metered == o.Metered && v.Epoch == o.Epoch &&
 		slices.EqualFunc(v.Peers, o.Peers, func(a, b api.UnderlayPeer) bool {
-			return a.NodeID == b.NodeID && a.Inside() == b.Inside() && a.Manager == b.Manager && a.Relay == b.Relay &&
+			return a.NodeID == b.NodeID && a.Inside() == b.Inside() && a.Manager == b.Manager && a.Relay == b.Relay && a.Metered == b.Metered &&
 				slices.Equal(a.Keys, b.Keys) && slices.Equal(a.Endpoints, b.Endpoints)
 		})
 }
@@ -132,7 +132,7 @@ func compile(v View, private wgtypes.Key, contacts []Contact, introduced map[str
 	})
 	taken := map[wgtypes.Key]bool{private.PublicKey(): true}
 	for _, p := range peers {
-		out := underlay.Peer{Addr: p.Addr, Relay: p.Relay}
+		out := underlay.Peer{Addr: p.Addr, Relay: p.Relay, Metered: p.Metered}
 		for _, text := range append([]string{introduced[p.NodeID]}, p.Keys...) {
 			if key, err := wgtypes.ParseKey(text); err == nil && !taken[key] {
 				taken[key], out.Keys = true, append(out.Keys, key)

@@ -18,6 +18,7 @@ type UnderlayPeer struct {
 	Keys    []string // public ones, the one in use first
 	Manager bool     `json:",omitempty"`
 	Relay   bool     `json:",omitempty"` // a manager, or a node with RelayLabel
+	Metered bool     `json:",omitempty"`
 }
 
 // Inside returns the address of its TLS port inside.
@@ -27,7 +28,7 @@ func (p UnderlayPeer) Inside() netip.AddrPort { return netip.AddrPortFrom(p.Addr
 func (n *Node) UnderlayPeer() (p UnderlayPeer, ok bool) {
 	return Peer{
 		NodeID: n.ID, Addr: n.Addr, Manager: n.Role == swarm.NodeRoleManager, WireGuard: n.WireGuard,
-		Underlay: n.Underlay, Relay: n.Spec.Labels[RelayLabel] == "true",
+		Underlay: n.Underlay, Relay: n.Spec.Labels[RelayLabel] == "true", Metered: n.Metered(),
 	}.UnderlayPeer()
 }
 
@@ -38,7 +39,7 @@ func (p Peer) UnderlayPeer() (u UnderlayPeer, ok bool) {
 	}
 	at, _ := netip.ParseAddrPort(p.Addr) // its TLS port has one number on all addresses
 	return UnderlayPeer{
-		NodeID: p.NodeID, NodeUnderlay: p.Underlay, Port: at.Port(), Keys: p.WireGuard.All(), Manager: p.Manager, Relay: p.Manager || p.Relay,
+		NodeID: p.NodeID, NodeUnderlay: p.Underlay, Port: at.Port(), Keys: p.WireGuard.All(), Manager: p.Manager, Relay: p.Manager || p.Relay, Metered: p.Metered,
 	}, true
 }
 

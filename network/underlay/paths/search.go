@@ -225,7 +225,7 @@ func (t *Table) use(now time.Time, p *peer) {
 		w.waiting = now
 	}
 	unanswered := now.Sub(w.waiting) > 2*repeatAfter+2*w.rtt
-	if w.open == 0 && (unanswered || !t.metered && now.Sub(w.answered) > confirmEvery) {
+	if w.open == 0 && (unanswered || !t.metered && !p.Metered && now.Sub(w.answered) > confirmEvery) {
 		t.doubt(now, w)
 	}
 }

@@ -54,6 +54,8 @@ type Peer struct {
 	Endpoints []netip.AddrPort
 	// Relay keeps a path to it open at all times, so that others can reach this node through it.
 	Relay bool
+	// Metered has its path checked only if packets get no answer.
+	Metered bool
 }
 
 // Table has the paths to all peers. Its methods are safe for concurrent use.

@@ -215,6 +215,27 @@ func TestIdleBytes(t *testing.T) {
 	w.until(w.nodes[2], a, api.PathDirect, time.Second)
 }
 
+// TestAnsweringAMeteredNodeChecksNothing: each of its heartbeats would cost a check more.
+func TestAnsweringAMeteredNodeChecksNothing(t *testing.T) {
+	w, a, _ := pair(t, portRestricted, portRestricted, 1)
+	relay := w.nodes[0]
+	cost := func() int {
+		w.configure()
+		w.until(a, relay, api.PathDirect, time.Second)
+		w.until(relay, a, api.PathDirect, time.Second)
+		w.run(15 * time.Second)
+		a.bytes = 0
+		relay.send(a, data(100))
+		w.run(100 * time.Millisecond)
+		return a.bytes
+	}
+	usual := cost()
+	a.metered = true
+	if metered := cost(); metered >= usual {
+		t.Errorf("a packet to a metered node costs %d bytes, and to another %d", metered, usual)
+	}
+}
+
 func TestAPeerThatRestartsIsForgotten(t *testing.T) {
 	w, a, b := pair(t, portRestricted, portRestricted, 1)
 	w.until(a, b, api.PathDirect, time.Second)

@@ -150,7 +150,7 @@ func (w *world) addRelay() *node {
 func (w *world) configure(only ...*node) {
 	var peers []Peer
 	for _, n := range w.nodes {
-		peers = append(peers, Peer{Addr: n.addr, Keys: append([]Key{n.private.PublicKey()}, n.next...), Endpoints: []netip.AddrPort{n.local}, Relay: n.relay})
+		peers = append(peers, Peer{Addr: n.addr, Keys: append([]Key{n.private.PublicKey()}, n.next...), Endpoints: []netip.AddrPort{n.local}, Relay: n.relay, Metered: n.metered})
 	}
 	if only == nil {
 		only = w.nodes
