@@ -54,6 +54,9 @@ func raise(addr netip.Prefix) error {
 			return err
 		}
 	}
+	if link.Attrs().Flags&net.FlagUp != 0 {
+		return nil
+	}
 	return netlink.LinkSetUp(link)
 }
 

@@ -241,14 +241,14 @@ func apply(wg *device.Device, a paths.Action) error {
 	return nil
 }
 
-// followAddresses tells the table when this host's addresses change. It also looks by itself, as the kernel
-// drops news that is not read in time, and a cable that comes back changes no address.
+// followAddresses tells the table when this host's addresses change, and repairs the interface. It also looks by
+// itself, as the kernel drops news that is not read in time, and links go up and down without such news.
 func (s *server) followAddresses(ctx context.Context) {
 	news := make(chan netlink.AddrUpdate, 16)
 	if err := netlink.AddrSubscribe(news, ctx.Done()); err != nil {
 		s.logf("cannot watch this host's addresses; changes are noticed late: %v", err)
 	}
-	tick := time.NewTicker(5 * time.Second)
+	tick := time.NewTicker(2 * time.Second)
 	defer tick.Stop()
 	for {
 		select {
@@ -264,7 +264,9 @@ func (s *server) followAddresses(ctx context.Context) {
 		case <-tick.C:
 		}
 		s.mu.Lock()
-		s.setLocal()
+		if s.setLocal(); s.config.Addr.IsValid() {
+			_ = raise(s.config.Addr) // it fails while the device is removed; the next look tries again
+		}
 		s.mu.Unlock()
 	}
 }

@@ -178,6 +178,9 @@ func TestAConnectionOutlivesEverything(t *testing.T) {
 	set(t, b)
 	passes("after a restart of the process")
 
+	testbed.Must(t, b.host.Run(t.Context(), "ip", "link", "set", "shoalnet", "down"))
+	passes("after the interface was set down")
+
 	next := must(wgtypes.GeneratePrivateKey())
 	for _, n := range all {
 		n.Peers[1].Keys = append(n.Peers[1].Keys, next.PublicKey())
