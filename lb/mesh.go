@@ -165,7 +165,9 @@ func changedServices(old, now *api.NodeState) (before, after *api.NodeState, ok 
 	return &b, &a, true
 }
 
-func samePeer(a, b api.Peer) bool { return a.DataPath == b.DataPath && a.Networkless == b.Networkless }
+func samePeer(a, b api.Peer) bool {
+	return a.DataPath == b.DataPath && a.Networkless == b.Networkless && slices.Equal(a.Underlay.Endpoints, b.Underlay.Endpoints)
+}
 
 func sameNode(a, b *api.Node) bool {
 	if a == nil || b == nil {

@@ -18,7 +18,7 @@ type Table struct {
 	// NodeAddr is the address that tasks see for local clients that used 127.0.0.1, if the
 	// host has it; zero if none is known.
 	NodeAddr netip.Addr
-	Peers    []netip.Addr   // where other nodes' tunnels end; only for IPv4
+	Peers    []PeerAddr     // only for IPv4
 	Subnets  []netip.Prefix // of all networks, including VIPs
 	// IPv6Subnets are those of the same networks that the table for IPv6 has. The HTTP router needs both.
 	IPv6Subnets []netip.Prefix
@@ -98,6 +98,9 @@ func (s *Sleeper) equal(t *Sleeper) bool {
 // its address as the chosen backend.
 type Hairpin struct{ From, To netip.Addr }
 
+// PeerAddr is an address of another node, with that at which its tunnel ends.
+type PeerAddr struct{ Addr, Tunnel netip.Addr }
+
 // WithPorts returns the table with only some of its ports, for a plane that leaves the
 // others to another.
 func (t Table) WithPorts(keep func(Port) bool) Table {
@@ -134,10 +137,15 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 	t := Table{NodeAddr: state.Node.ReplyAddr()}
 	for _, p := range state.Peers {
 		if p.DataPath.Is4() && !v.ipv6 {
-			t.Peers = append(t.Peers, p.DataPath)
+			t.Peers = append(t.Peers, PeerAddr{p.DataPath, p.DataPath})
+			for _, e := range p.Underlay.Endpoints {
+				if e.Addr().Is4() {
+					t.Peers = append(t.Peers, PeerAddr{e.Addr(), p.DataPath})
+				}
+			}
 		}
 	}
-	slices.SortFunc(t.Peers, netip.Addr.Compare)
+	slices.SortFunc(t.Peers, func(a, b PeerAddr) int { return cmp.Or(a.Tunnel.Compare(b.Tunnel), a.Addr.Compare(b.Addr)) })
 	t.Peers = slices.Compact(t.Peers)
 	ingress := ""
 	for _, id := range slices.Sorted(maps.Keys(state.Networks)) {

@@ -74,7 +74,7 @@ func ruleset(f netkit.Family, t lb.Table, remember []netkit.Timeouts) *netkit.Ru
 	c := contentOf(t)
 	back := netkit.Elements{}
 	for _, p := range t.Peers {
-		back.Add(netkit.Element{Key: netkit.AddrKey(p) + netkit.AddrKey(p)})
+		back.Add(netkit.Element{Key: netkit.AddrKey(p.Addr) + netkit.AddrKey(p.Tunnel)})
 	}
 	client := f.HostClient(t.NodeAddr)
 	typeAddr, typePair, typeTarget := f.AddrType(), withAddr(f, f.AddrType()), withAddr(f, nftables.TypeInetService)
