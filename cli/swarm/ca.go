@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,7 +36,7 @@ func caFlags() flags.Set {
 }
 
 func updateFlags() flags.Set {
-	return append(append(oidcFlags(), addressFlags()...),
+	return append(slices.Concat(oidcFlags(), addressFlags(), wireGuardFlags()),
 		flags.Text("acme-email", "", "Address that the authority for certificates of HTTP routes may write to"),
 		flags.Var("acme-root", "", "pem-file", "Path to the root certificate of a private authority's own server", command.ReadPEM),
 		flags.Text("acme-url", "", "ACME directory of the authority for certificates of HTTP routes (default Let's Encrypt)"),
@@ -61,6 +62,9 @@ func updateFlags() flags.Set {
 }
 
 func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
+	if in.AnyChanged(wireGuardFlags().Names()...) {
+		return moveToWireGuard(ctx, cli, in.Set)
+	}
 	cluster, err := api.SwarmInspect(ctx)
 	if err != nil {
 		return err

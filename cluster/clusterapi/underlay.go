@@ -109,6 +109,9 @@ func CheckKnowsUnderlay(features []api.Feature) error {
 
 // admitToUnderlay gives a new node its address, and completes its credentials.
 func admitToUnderlay(tx *store.Tx, n *api.Node, a *UnderlayJoin, out *NodeCredentials) error {
+	if slices.ContainsFunc(slices.Collect(tx.Nodes.All()), outside) {
+		return control.Invalid(`the nodes of this cluster are moving to a WireGuard network: join when "shoal swarm update --wireguard" on a manager has ended`)
+	}
 	if a.Port == 0 {
 		return control.Invalid("the new node does not say on which port it listens")
 	}
@@ -199,6 +202,7 @@ func UnderlayInfo(c *control.Control) *api.UnderlayInfo {
 		return nil
 	}
 	info := &api.UnderlayInfo{Underlay: cl.Underlay}
+	describeMove(v, info)
 	for n := range v.Nodes.All() {
 		p, _ := n.UnderlayPeer()
 		if !p.Relay || n.Status.State != swarm.NodeStateReady || len(p.Endpoints) == 0 || !api.Public(p.Endpoints[0].Addr()) {

@@ -47,6 +47,7 @@ type Plan struct {
 	Start       cluster.Start
 	New         bool                  // init or join waits for it, and undoes itself if it fails
 	Roles       chan<- swarm.NodeRole // receives when the managers want another role for this node
+	Moves       chan<- Move           // receives when they want it in their WireGuard network
 }
 
 // Member is a running node of a cluster.
@@ -86,6 +87,7 @@ type Node struct {
 	log      *zap.Logger
 	requests chan request
 	roles    chan swarm.NodeRole
+	moves    chan Move
 	ready    chan struct{}
 	ended    chan struct{}
 
@@ -122,7 +124,7 @@ type Machine struct {
 // NewNode returns a Node; Run starts it. The caller must hold the lock of dataDir.
 func NewNode(dataDir string, engine Engine, machine Machine, log *zap.Logger) *Node {
 	return &Node{
-		dir: dataDir, engine: engine, machine: machine, log: log, requests: make(chan request), roles: make(chan swarm.NodeRole, 1),
+		dir: dataDir, engine: engine, machine: machine, log: log, requests: make(chan request), roles: make(chan swarm.NodeRole, 1), moves: make(chan Move, 1),
 		ready: make(chan struct{}), ended: make(chan struct{}),
 	}
 }
@@ -221,6 +223,9 @@ func (n *Node) Run(ctx context.Context, member func(Plan) Member) error {
 		case r := <-n.requests:
 			r.done <- r.do(l)
 			continue
+		case m := <-n.moves:
+			l.fatal = l.moveInside(m)
+			continue
 		case role = <-n.roles:
 		case <-again:
 		}
@@ -292,7 +297,7 @@ func (l *nodeLoop) checkUnused() error {
 
 // startAs starts a member, which runs until stop.
 func (l *nodeLoop) startAs(id Identity, plan Plan) (*Running, error) {
-	plan.Record, plan.Roles = NewRecord(l.dir, id), l.roles
+	plan.Record, plan.Roles, plan.Moves = NewRecord(l.dir, id), l.roles, l.moves
 	m := l.member(plan)
 	if err := m.Listen(); err != nil {
 		return nil, err

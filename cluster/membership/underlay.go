@@ -88,7 +88,7 @@ func (id Identity) Endpoints() ([]netip.AddrPort, error) {
 // endpoints orders the addresses by how likely another machine reaches them: the user's choice, public IPv4
 // addresses, the source of the default route, other IPv4 addresses, IPv6.
 func (id Identity) endpoints(system []local, source netip.Addr) (all []netip.AddrPort) {
-	u := id.Underlay
+	u := id.outer()
 	if u.Outer.IsValid() && (!u.OuterLocal || holder(u.Outer.Addr().String(), system) != "") {
 		all = append(all, u.Outer)
 	}

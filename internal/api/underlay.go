@@ -43,6 +43,27 @@ type NodeUnderlay struct {
 	Addr netip.Addr
 	// Endpoints are addresses of its TLS port outside, at which some other nodes may reach it.
 	Endpoints []netip.AddrPort `json:",omitempty"`
+	// Former is the data path address that it had before its cluster got the Underlay. Tunnels still know it
+	// by that, as connections that were open then would break otherwise.
+	Former netip.Addr `json:",omitzero"`
+	// Step is set on all nodes until the last has moved to its address inside, and Problem is why this one cannot.
+	Step    MoveStep `json:",omitempty"`
+	Problem string   `json:",omitempty"`
+}
+
+// MoveStep is what a node does while its cluster moves to the Underlay.
+type MoveStep string
+
+const (
+	// MovePrepare: it has the device, and takes other nodes' packets from either of their addresses.
+	MovePrepare MoveStep = "prepare"
+	// MoveNow: it also makes the address inside its own.
+	MoveNow MoveStep = "move"
+)
+
+// Inside reports whether a node has its address in the Underlay as its own.
+func (n *Node) Inside() bool {
+	return n.Underlay.Addr.IsValid() && n.Underlay.Addr.String() == n.DataPath
 }
 
 // PathKind says how packets reach another node of the Underlay.

@@ -85,9 +85,17 @@ type Swarm struct {
 	WireGuard *UnderlayInfo `json:",omitempty"`
 }
 
+// PathWireGuard moves a cluster to the Underlay that is posted there.
+const PathWireGuard = "/shoal/wireguard"
+
 // UnderlayInfo describes the Underlay to users.
 type UnderlayInfo struct {
 	Underlay
 	// PublicAddr is the TLS port of a manager or a relay with a public address; "" if none has one.
 	PublicAddr string `json:",omitempty"`
+	// Moving is set while an existing cluster moves to it. Outside has the nodes that are not in it yet, by
+	// name, and Waiting says why the next one is not.
+	Moving  bool     `json:",omitempty"`
+	Outside []string `json:",omitempty"`
+	Waiting string   `json:",omitempty"`
 }

@@ -89,7 +89,7 @@ func (in *intake) serve(ctx context.Context, s *api.NodeState) error {
 }
 
 // note saves the managers' addresses, and reports when the managers want this node in
-// another role.
+// another role, or at another address.
 func (in *intake) note(s *api.NodeState) {
 	in.peers.managers.Update(s.Node, s.Peers)
 	saved, managers := in.plan.Record.Get(), in.peers.managers.List()
@@ -101,6 +101,12 @@ func (in *intake) note(s *api.NodeState) {
 		})
 		if err != nil {
 			in.log.Error("cannot save the managers' addresses; after a restart, this node may not find them", zap.Error(err))
+		}
+	}
+	if u := s.Node.Underlay; u.Step == api.MoveNow && !saved.Underlay.On() {
+		select {
+		case in.plan.Moves <- membership.Move{NodeID: saved.NodeID, Underlay: s.Underlay, Addr: u.Addr}:
+		default: // already reported
 		}
 	}
 	if wanted := wantedRole(s.Node, in.plan.Role()); wanted != in.plan.Role() {

@@ -52,7 +52,7 @@ func (m *manager) lead(ctx context.Context) error {
 		return func(ctx context.Context) error { return run(ctx, m.control) }
 	}
 	return m.Lead(ctx, m.sessions.Run, m.service.Run, m.scaler.Run, m.volumes.Run, m.nodes.FollowUsage, m.hosts.Run, m.certs.Run, m.control.RecordRefused, m.keeper.Run, m.sender.Run,
-		operation(clusterapi.RotateRoot), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6), operation(releaseapi.Run),
+		operation(clusterapi.RotateRoot), operation(clusterapi.MoveNodes), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6), operation(releaseapi.Run),
 		clusterapi.NodeRemover{Control: m.control, Partitioned: m.sessions.Partitioned}.Run,
 		func(ctx context.Context) error { return gossip.RotateKeys(ctx, m.store) },
 		func(ctx context.Context) error { return serviceapi.FollowImages(ctx, m.control, facts.New()) },

@@ -106,6 +106,7 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("POST", "/swarm/unlock", may(access.Update, access.Cluster), anyNode, s.swarmUnlock),
 		on("GET", "/swarm", may(access.Read, access.Cluster), managers, s.swarmInspect),
 		on("POST", "/swarm/update", may(access.Update, access.Cluster), managers, s.swarmUpdate),
+		on("POST", api.PathWireGuard, may(access.Update, access.Cluster), managers, s.swarmWireGuard),
 		on("GET", "/swarm/unlockkey", may(access.Update, access.Cluster), managers, s.swarmUnlockKey),
 
 		on("GET", "/nodes", may(access.Read, access.Nodes), managers, list(clusterapi.Nodes)),

@@ -128,6 +128,14 @@ func (s *server) swarmInspect(w http.ResponseWriter, r *request) error {
 	return respond(w, api.Swarm{Swarm: cl, WireGuard: clusterapi.UnderlayInfo(r.control)}, err)
 }
 
+func (s *server) swarmWireGuard(w http.ResponseWriter, r *request) error {
+	var asked api.Underlay
+	if err := readJSON(w, r.Request, &asked); err != nil {
+		return err
+	}
+	return clusterapi.StartMove(r.Context(), r.control, asked)
+}
+
 func (s *server) swarmUpdate(w http.ResponseWriter, r *request) error {
 	var spec swarm.Spec
 	if err := readJSON(w, r.Request, &spec); err != nil {

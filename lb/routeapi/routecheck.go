@@ -167,7 +167,7 @@ func nodeAddrs(v *store.View) (out []netip.Addr) {
 		for _, e := range n.Underlay.Endpoints {
 			out = append(out, e.Addr())
 		}
-		if a := n.Underlay.Addr; a.IsValid() && a.String() == n.DataPath {
+		if n.Inside() {
 			continue // no client reaches that
 		}
 		texts := []string{n.Status.Addr, n.DataPath}

@@ -81,23 +81,25 @@ func (s State) wireConfig(mtu int) wireguard.Config {
 // link-local addresses on WireGuard's device, so they cannot leave by another.
 func (s State) encryptedEnd(lower, mtu int) *end {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = netkit.EncryptedTunnel, mtu-netkit.InnerOverhead, netkit.EncryptedMAC(s.Tunnel.Local)
+	attrs.Name, attrs.MTU, attrs.HardwareAddr = netkit.EncryptedTunnel, mtu-netkit.InnerOverhead, netkit.EncryptedMAC(s.Tunnel.identity())
 	e := &end{carries: s.carried(attrs.MTU), device: &netlink.Vxlan{
 		LinkAttrs: attrs, VxlanId: encryptedID, Port: int(s.Tunnel.Port), Learning: false,
 		VtepDevIndex: lower, SrcAddr: wireguard.Address(s.Keys.Own[0]).AsSlice(),
 	}}
 	for _, p := range s.Tunnel.Peers {
 		if p.Key != (wireguard.Key{}) {
-			e.others = append(e.others, other{string(netkit.EncryptedMAC(p.Addr)), p.hop(), wireguard.Address(p.Key)})
+			e.others = append(e.others, other{string(netkit.EncryptedMAC(p.identity())), p.hop(), wireguard.Address(p.Key)})
 		}
 	}
 	return e
 }
 
 // changeable reports whether a tunnel's source address can change in place. The encrypted
-// tunnel's changes with the node's key, which must not cost it its routes.
+// tunnel's changes with the node's key, and the plain one's is given up for a WireGuard network between
+// the nodes. Neither must cost it its routes.
 func changeable(have, want *netlink.Vxlan) bool {
-	return want.VtepDevIndex != 0 && len(have.SrcAddr) == net.IPv6len && len(want.SrcAddr) == net.IPv6len
+	return have.SrcAddr.To4() != nil && want.SrcAddr == nil && want.Group == nil ||
+		want.VtepDevIndex != 0 && len(have.SrcAddr) == net.IPv6len && len(want.SrcAddr) == net.IPv6len
 }
 
 // setSource changes only the source address of a tunnel: the kernel refuses requests with
@@ -109,10 +111,17 @@ func setSource(link *netlink.Vxlan, source net.IP) error {
 	req.AddData(msg)
 	info := nl.NewRtAttr(unix.IFLA_LINKINFO, nil)
 	info.AddRtAttr(nl.IFLA_INFO_KIND, nl.NonZeroTerminated("vxlan"))
-	info.AddRtAttr(nl.IFLA_INFO_DATA, nil).AddRtAttr(nl.IFLA_VXLAN_LOCAL6, source)
+	attribute := nl.IFLA_VXLAN_LOCAL6
+	if source == nil {
+		attribute, source = nl.IFLA_VXLAN_LOCAL, net.IPv4zero.To4()
+	}
+	info.AddRtAttr(nl.IFLA_INFO_DATA, nil).AddRtAttr(attribute, source)
 	req.AddData(info)
 	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
 		return fmt.Errorf("set the address that %s sends from to %s: %w", link.Attrs().Name, source, err)
+	}
+	if link.VtepDevIndex == 0 {
+		return nil // entries that change get the new source, and the others need the old one
 	}
 	// Each forwarding entry caches its route, and with it the source address, until that
 	// route is replaced.

@@ -65,6 +65,7 @@ type Network struct {
 // Tunnel connects this node to the others. Without peers there is none.
 type Tunnel struct {
 	Local   netip.Addr // where others send to; behind NAT, no address of this host
+	Former  netip.Addr // see Peer
 	Port    uint16     // UDP, the same on every node
 	Peers   []Peer     // by address
 	Remotes []Remote   // by address
@@ -74,11 +75,29 @@ type Tunnel struct {
 // left may stay listed for a while, and its address may be reused.
 type Peer struct {
 	Addr netip.Addr
-	Mark uint32 // of packets that came in by this node, and its routing table
-	Zone uint16 // of its connections; two nodes may share one
+	// Former takes the place of Addr as its identity, if it has moved to a WireGuard network between the nodes.
+	// Until all have, its packets may also come from Also.
+	Former, Also netip.Addr
+	Mark         uint32 // of packets that came in by this node, and its routing table
+	Zone         uint16 // of its connections; two nodes may share one
 	// Key is the public key in use, zero if there is none. Next is the one that it will
 	// use, Last the previous one.
 	Key, Next, Last wireguard.Key
+}
+
+// identity returns the address that determines a tunnel's MAC, and with it mark and zone.
+func (p Peer) identity() netip.Addr   { return cmp.Or(p.Former, p.Addr) }
+func (t Tunnel) identity() netip.Addr { return cmp.Or(t.Former, t.Local) }
+
+// also returns the other address of a node whose cluster is moving to a WireGuard network; zero otherwise.
+func also(p api.Peer) netip.Addr {
+	switch {
+	case p.Underlay.Step == "":
+		return netip.Addr{}
+	case p.DataPath == p.Underlay.Addr:
+		return p.Underlay.Former
+	}
+	return p.Underlay.Addr
 }
 
 // hop returns the next hop of routes to the peer: its address, or for IPv6, one from a range that no
@@ -149,6 +168,7 @@ func compileTunnel(state *api.NodeState) Tunnel {
 	}
 	if state.Node != nil {
 		t.Local, _ = netip.ParseAddr(state.Node.DataPath)
+		t.Former = state.Node.Underlay.Former
 	}
 	if !usable(t.Local) {
 		return Tunnel{}
@@ -160,8 +180,8 @@ func compileTunnel(state *api.NodeState) Tunnel {
 		if usable(p.DataPath) && p.DataPath != t.Local && p.DataPath.Is4() == t.Local.Is4() {
 			ends[id] = p.DataPath
 			records = append(records, record{p.Down, Peer{
-				Addr: p.DataPath,
-				Key:  parseKey(p.WireGuard.Key), Next: parseKey(p.WireGuard.Next), Last: parseKey(p.WireGuard.Last),
+				Addr: p.DataPath, Former: p.Underlay.Former, Also: also(p),
+				Key: parseKey(p.WireGuard.Key), Next: parseKey(p.WireGuard.Next), Last: parseKey(p.WireGuard.Last),
 			}})
 		}
 	}
@@ -272,7 +292,7 @@ func mark(peers []Peer) {
 	taken := map[uint32]bool{}
 	for i := range peers {
 		h := fnv.New64a()
-		_, _ = h.Write(peers[i].Addr.AsSlice())
+		_, _ = h.Write(peers[i].identity().AsSlice())
 		n := uint32(binary.BigEndian.Uint64(h.Sum(nil)) % netkit.Marks)
 		for taken[n] {
 			n = (n + 1) % netkit.Marks
@@ -342,7 +362,7 @@ func (s State) clientsEncrypted() bool {
 func equal(a, b State) bool {
 	return a.Family == b.Family && a.Host == b.Host && a.HidesClients == b.HidesClients && a.Daemons.Own == b.Daemons.Own && slices.Equal(a.Daemons.Peers, b.Daemons.Peers) &&
 		slices.Equal(a.Shared, b.Shared) && a.Keys.Private == b.Keys.Private && slices.Equal(a.Keys.Own, b.Keys.Own) &&
-		a.Tunnel.Local == b.Tunnel.Local && a.Tunnel.Port == b.Tunnel.Port && slices.Equal(a.Tunnel.Peers, b.Tunnel.Peers) &&
+		a.Tunnel.Local == b.Tunnel.Local && a.Tunnel.Former == b.Tunnel.Former && a.Tunnel.Port == b.Tunnel.Port && slices.Equal(a.Tunnel.Peers, b.Tunnel.Peers) &&
 		slices.EqualFunc(a.Networks, b.Networks, sameNetwork) && slices.EqualFunc(a.IPv6, b.IPv6, sameNetwork)
 }
 

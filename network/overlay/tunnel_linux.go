@@ -45,19 +45,19 @@ func (s State) plainEnd() (*end, error) {
 		return nil, err
 	}
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = netkit.Tunnel, mtu-t.overhead(netkit.TunnelOverhead), netkit.TunnelMAC(t.Local)
+	attrs.Name, attrs.MTU, attrs.HardwareAddr = netkit.Tunnel, mtu-t.overhead(netkit.TunnelOverhead), netkit.TunnelMAC(t.identity())
 	e := &end{device: &netlink.Vxlan{LinkAttrs: attrs, VxlanId: tunnelID, Port: int(t.Port), Learning: false}, carries: s.carried(attrs.MTU)}
 	here, err := ownAddrs()
 	if err != nil {
 		return nil, err
 	}
-	if here[t.Local] { // otherwise it is behind NAT, and the kernel chooses the source
+	if here[t.Local] && !t.Former.IsValid() { // otherwise it is behind NAT or has two addresses, and the kernel chooses
 		e.device.SrcAddr = t.Local.AsSlice()
 	} else if t.Local.Is6() {
 		e.device.Group = net.IPv6unspecified // says only which IP version it is
 	}
 	for _, p := range t.Peers {
-		e.others = append(e.others, other{string(netkit.TunnelMAC(p.Addr)), p.hop(), p.Addr})
+		e.others = append(e.others, other{string(netkit.TunnelMAC(p.identity())), p.hop(), p.Addr})
 	}
 	return e, nil
 }

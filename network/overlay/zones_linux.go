@@ -26,8 +26,8 @@ func zones(peers []Peer) *netkit.Ruleset {
 	elements := netkit.Elements{}
 	for _, p := range peers {
 		// Published ports use one of the two tunnels.
-		elements.Add(netkit.Element{Key: string(netkit.TunnelMAC(p.Addr)), Data: netkit.ZoneData(p.Zone)})
-		elements.Add(netkit.Element{Key: string(netkit.EncryptedMAC(p.Addr)), Data: netkit.ZoneData(p.Zone)})
+		elements.Add(netkit.Element{Key: string(netkit.TunnelMAC(p.identity())), Data: netkit.ZoneData(p.Zone)})
+		elements.Add(netkit.Element{Key: string(netkit.EncryptedMAC(p.identity())), Data: netkit.ZoneData(p.Zone)})
 	}
 	return &netkit.Ruleset{
 		Table: zonesName,
