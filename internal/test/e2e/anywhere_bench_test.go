@@ -14,7 +14,8 @@ import (
 // round has a new cluster. It reports the median and the longest time:
 //
 //	join        from the start of `swarm join` until the manager lists the node as ready
-//	direct      from the first packet between the homes to the first answer that passed no relay
+//	direct      from then until the first answer between the homes that passed no relay
+//	renumbered  the same, from a change of both homes' addresses
 //	to-relay    from the loss of that path to the next answer
 //	next-relay  from the loss of that relay to the next answer
 func BenchmarkAnywhere(b *testing.B) {
@@ -47,6 +48,9 @@ func BenchmarkAnywhere(b *testing.B) {
 		}
 		// A round trip takes 100 ms, and 50 ms more for each direction that is relayed.
 		measure("direct", answerWithin(145*time.Millisecond))
+		do(b, a.sites[one].ChangeAddress)
+		do(b, a.sites[two].ChangeAddress)
+		measure("renumbered", answerWithin(145*time.Millisecond))
 
 		a.direct(one, two, a.m, relay)
 		a.nft(a.sites[one].Router(), fmt.Sprintf(

@@ -161,8 +161,8 @@ func (a *anywhere) echo(from, to *testbed.Host, within time.Duration, enough fun
 	return fmt.Errorf("too few answers from %s to %s within %s", to.Name, from.Name, within)
 }
 
-// carrier returns the one of the given hosts whose link the traffic between two
-// others passes in both directions, or nil if it passes none of them at all.
+// carrier returns one of the given hosts that carries the traffic between two
+// others, or nil if it passes none of them at all. Each direction may have its own.
 func (a *anywhere) carrier(from, to *testbed.Host, candidates ...*testbed.Host) (*testbed.Host, error) {
 	const answers = 100
 	received := func() (bytes []uint64) {
@@ -181,7 +181,7 @@ func (a *anywhere) carrier(from, to *testbed.Host, candidates ...*testbed.Host) 
 	for i, after := range received() {
 		switch bytes := after - before[i]; {
 		case bytes < answers*echoSize/2:
-		case bytes >= 2*answers*echoSize && found == nil:
+		case bytes >= answers*echoSize:
 			found = candidates[i]
 		default:
 			return nil, fmt.Errorf("a part of the traffic between %s and %s passes %s: %d bytes", from.Name, to.Name, candidates[i].Name, bytes)
