@@ -227,7 +227,7 @@ func Ask(ctx context.Context, t http.RoundTripper, method, url string, in, out a
 	return nil
 }
 
-// Over returns a transport for HTTP/2 over an existing connection.
+// Over returns a transport for HTTP/2 over an existing connection, which may be slow.
 func Over(conn *tls.Conn) *cluster.Transport {
 	once := make(chan *tls.Conn, 1)
 	once <- conn
@@ -238,5 +238,5 @@ func Over(conn *tls.Conn) *cluster.Transport {
 		default:
 			return nil, fmt.Errorf("the connection to %s is gone", conn.RemoteAddr())
 		}
-	})
+	}).Over(link.Unknown())
 }

@@ -22,6 +22,9 @@ const (
 	minRetransmit = 200 * time.Millisecond
 )
 
+// Unknown returns what to assume of a path that is used before anything can measure it.
+func Unknown() Link { return Link{RoundTrip: 500 * time.Millisecond} }
+
 // Far reports whether the round trip is longer than in a LAN.
 func (l Link) Far() bool { return l.RoundTrip > near }
 
