@@ -3,6 +3,7 @@ package paths
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 
 	"github.com/pion/stun/v3"
 )
@@ -67,8 +68,9 @@ func (m message) encode(secret []byte) []byte {
 // decode parses a message. It must not be believed until authentic has agreed.
 func decode(packet []byte) (m message, authentic func(secret []byte) bool, ok bool) {
 	s := &stun.Message{Raw: packet}
-	if s.Decode() != nil || len(s.Attributes) == 0 || s.Attributes[len(s.Attributes)-1].Type != stun.AttrMessageIntegrity {
-		return m, nil, false // attributes after the integrity would not be covered by it
+	integrity := func(a stun.RawAttribute) bool { return a.Type == stun.AttrMessageIntegrity }
+	if s.Decode() != nil || slices.IndexFunc(s.Attributes, integrity) != len(s.Attributes)-1 {
+		return m, nil, false // attributes after the first integrity would not be covered by it
 	}
 	m.id, m.answer = s.TransactionID, s.Type == stun.BindingSuccess
 	session, _ := s.Get(attrSession)

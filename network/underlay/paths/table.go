@@ -104,7 +104,10 @@ func (t *Table) Set(now time.Time, c Config) {
 	rekeyed := t.private != c.Private
 	t.private, t.self, t.metered, t.relays = c.Private, c.Addr, c.Metered, nil
 	listed := make(map[netip.Addr]bool, len(c.Peers))
-	for _, p := range c.Peers {
+	c.Peers = slices.Clone(c.Peers)
+	for i := range c.Peers {
+		p := &c.Peers[i]
+		p.Keys = slices.DeleteFunc(slices.Clone(p.Keys), func(k Key) bool { return k == Key{} }) // zero means none here
 		listed[p.Addr] = len(p.Keys) > 0 && p.Addr != c.Addr.Addr() && c.Addr.Contains(p.Addr)
 	}
 	for _, p := range t.peers {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pion/stun/v3"
+
 	"shoal/internal/api"
 )
 
@@ -284,6 +286,34 @@ func TestAKeyBelongsToWhoHasIt(t *testing.T) {
 	w.until(b, a, api.PathDirect, time.Second)
 	if holder := a.holders[b.private.PublicKey()]; holder.Addr != b.addr {
 		t.Errorf("the key is %s's", holder.Addr)
+	}
+}
+
+// TestAKeyOfZerosIsNone: a node may report anything as its keys.
+func TestAKeyOfZerosIsNone(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.add(nil), w.add(nil)
+	b.next = []Key{{}}
+	w.configure()
+	w.until(a, b, api.PathDirect, time.Second)
+	a.actions = nil
+	a.Set(w.now, Config{Private: a.private, Addr: a.self, Peers: []Peer{{Addr: b.addr, Keys: []Key{{}}}}})
+	w.run(time.Millisecond)
+	if want := []Action{{Peer: b.addr, Remove: b.private.PublicKey()}}; !slices.Equal(a.actions, want) {
+		t.Errorf("actions: %v, want %v", a.actions, want)
+	}
+}
+
+func TestNothingCanBeAddedToAMessage(t *testing.T) {
+	secret := []byte("secret")
+	s := &stun.Message{Raw: message{session: 1}.encode(secret)}
+	if err := s.Decode(); err != nil {
+		t.Fatal(err)
+	}
+	s.Add(attrCandidates, inverted([]byte{6, 203, 0, 113, 200, 1, 0}))
+	s.Add(stun.AttrMessageIntegrity, make([]byte, 20))
+	if m, authentic, ok := decode(s.Raw); ok && authentic(secret) {
+		t.Errorf("it is authentic with the candidates %v", m.candidates)
 	}
 }
 
