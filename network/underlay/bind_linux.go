@@ -32,7 +32,7 @@ type socket struct {
 }
 
 func newBind(wake notify.Chan) *bind {
-	udp := conn.NewStdNetBind()
+	udp := newUDPSocket()
 	b := &bind{Bind: udp, table: paths.New(socket{udp, wake}), streamed: make(chan streamedPacket, streamQueue)}
 	b.pool.Store(&netip.Prefix{})
 	return b
@@ -91,8 +91,10 @@ func (b *bind) Send(packets [][]byte, to conn.Endpoint) error {
 func (b *bind) receiveUDP(receive conn.ReceiveFunc) conn.ReceiveFunc {
 	return func(buffers [][]byte, sizes []int, from []conn.Endpoint) (int, error) {
 		n, err := receive(buffers, sizes, from)
-		if err != nil {
+		if _, ofSocket := errors.AsType[net.Error](err); ofSocket {
 			return 0, err
+		} else if err != nil {
+			return 0, nil // of these packets, as a container can send them: WireGuard would pause, and then give up
 		}
 		pool := b.pool.Load()
 		for i := range n {

@@ -1,0 +1,52 @@
+package underlay
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"golang.zx2c4.com/wireguard/conn"
+
+	"shoal/internal/notify"
+	"shoal/internal/test/testbed"
+)
+
+func TestBothIPVersionsInTurn(t *testing.T) {
+	t.Parallel()
+	host := testbed.Start(t, 1, testbed.WithoutEngines()).Host(0)
+	testbed.Must(t, host.Run(t.Context(), "ip", "address", "add", "fd00::1/128", "dev", "lo", "nodad"))
+	testbed.Must(t, host.Run(t.Context(), "ip", "address", "add", "fd00::2/128", "dev", "lo", "nodad"))
+	b := newBind(notify.NewChan())
+	var listeners []*net.UDPConn
+	check(t, host.OnNetwork(func() error {
+		for _, at := range []string{"127.0.0.1:7001", "[fd00::1]:7002", "127.0.0.1:7003", "[fd00::2]:7004"} {
+			l := must(net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort(at))))
+			t.Cleanup(func() { _ = l.Close() })
+			listeners = append(listeners, l)
+		}
+		_, _, err := b.Open(port)
+		return err
+	}))
+	defer b.Close()
+	for range 10 {
+		for _, l := range listeners {
+			check(t, b.Send([][]byte{{1}}, must(b.ParseEndpoint(l.LocalAddr().String()))))
+			check(t, l.SetDeadline(time.Now().Add(patience)))
+			if _, from, err := l.ReadFromUDPAddrPort(make([]byte, 1)); err != nil || from.Port() != port {
+				t.Fatalf("the packet to %s came from %s: %v", l.LocalAddr(), from, err)
+			}
+		}
+	}
+}
+
+// TestABatchThatCannotBeSplitIsLost: after an error, wireguard-go pauses, and after ten it receives no more.
+func TestABatchThatCannotBeSplitIsLost(t *testing.T) {
+	for cause, want := range map[error]error{errors.New("splitting coalesced packet resulted in overflow"): nil, net.ErrClosed: net.ErrClosed} {
+		receive := newBind(notify.NewChan()).receiveUDP(func([][]byte, []int, []conn.Endpoint) (int, error) { return 0, cause })
+		if n, err := receive(nil, nil, nil); n != 0 || !errors.Is(err, want) {
+			t.Errorf("%v: %d packets and error %v, want %v", cause, n, err, want)
+		}
+	}
+}
