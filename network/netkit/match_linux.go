@@ -65,9 +65,14 @@ func NotToLoopback() []expr.Any {
 }
 
 // NotFromOwn matches packets that came in by none of shoal's interfaces, nor from this host itself.
-func NotFromOwn() []expr.Any {
-	return Join(ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, IfaceKey(Underlay)), ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, IfaceKey("lo")),
-		tunnel(expr.MetaKeyIIFNAME, expr.CmpOpNeq), iface(expr.MetaKeyIIFNAME, expr.CmpOpNeq))
+func NotFromOwn() []expr.Any { return notOwn(expr.MetaKeyIIFNAME) }
+
+// NotToOwn matches packets that leave by none of shoal's interfaces, and are not for this host itself.
+func NotToOwn() []expr.Any { return notOwn(expr.MetaKeyOIFNAME) }
+
+func notOwn(key expr.MetaKey) []expr.Any {
+	return Join(ifname(key, expr.CmpOpNeq, IfaceKey(Underlay)), ifname(key, expr.CmpOpNeq, IfaceKey("lo")),
+		tunnel(key, expr.CmpOpNeq), iface(key, expr.CmpOpNeq))
 }
 
 func tunnel(key expr.MetaKey, op expr.CmpOp) []expr.Any { return ifname(key, op, Tunnel) }

@@ -19,13 +19,20 @@ import (
 const tableName = "shoal_underlay"
 
 // ruleset drops what claims to be from a node and has not come through the device: the overlay's tunnel trusts
-// these addresses. The overlay checks the senders on its own interfaces.
+// these addresses. The overlay checks the senders on its own interfaces. It also drops what is for a node and would
+// leave unencrypted, as by the default route while the device is down.
 func ruleset(pool netip.Prefix) *netkit.Ruleset {
 	return &netkit.Ruleset{Table: tableName, Chains: []netkit.Chain{{
 		Name: "arrive", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPrerouting, Priority: *nftables.ChainPriorityRaw - 1,
 		Rules: []netkit.Rule{{
 			Why:   "nodes' addresses come through WireGuard alone",
 			Exprs: netkit.Join(netkit.SourceWithin(pool), netkit.NotFromOwn(), netkit.Drop()),
+		}},
+	}, {
+		Name: "leave", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPostrouting, Priority: *nftables.ChainPriorityFilter,
+		Rules: []netkit.Rule{{
+			Why:   "nodes' addresses are reached through WireGuard alone",
+			Exprs: netkit.Join(netkit.DestWithin(pool), netkit.NotToOwn(), netkit.Drop()),
 		}},
 	}}}
 }

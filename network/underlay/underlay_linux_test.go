@@ -250,6 +250,36 @@ func TestAddressesInsideComeThroughTheDeviceAlone(t *testing.T) {
 	}
 }
 
+// TestAddressesInsideLeaveThroughTheDeviceAlone has another route lead to one, as the default route does while
+// the interface is down.
+func TestAddressesInsideLeaveThroughTheDeviceAlone(t *testing.T) {
+	t.Parallel()
+	bed := testbed.Start(t, 2, testbed.WithoutEngines())
+	n, router := nodes(t, bed.Host(0))[0], bed.Host(1)
+	set(t, n)
+	testbed.Must(t, router.Run(t.Context(), "ip", "address", "add", "198.19.0.9/32", "dev", "lo"))
+	testbed.Must(t, n.host.Run(t.Context(), "ip", "route", "add", "198.19.0.9/32", "via", router.IP.String()))
+	var in, out net.PacketConn
+	check(t, router.OnNetwork(func() (err error) {
+		in, err = net.ListenPacket("udp4", ":4789")
+		return err
+	}))
+	defer in.Close()
+	check(t, n.host.OnNetwork(func() (err error) {
+		out, err = net.ListenPacket("udp4", ":0")
+		return err
+	}))
+	defer out.Close()
+	for _, to := range []string{"198.19.0.9", router.IP.String()} {
+		_, _ = out.WriteTo([]byte(to), &net.UDPAddr{IP: net.ParseIP(to), Port: 4789}) // a drop is an error
+	}
+	check(t, in.SetDeadline(time.Now().Add(patience)))
+	got := make([]byte, 64)
+	if size, _, err := in.ReadFrom(got); err != nil || string(got[:size]) != router.IP.String() {
+		t.Errorf("the first packet was that to %q: %v", got[:size], err)
+	}
+}
+
 func TestThePortIsTaken(t *testing.T) {
 	t.Parallel()
 	n := nodes(t, testbed.Start(t, 1, testbed.WithoutEngines()).Host(0))[0]
