@@ -88,6 +88,14 @@ func (b *bind) Send(packets [][]byte, to conn.Endpoint) error {
 	return b.Bind.Send(packets, to) // under load, WireGuard answers a handshake with a cookie
 }
 
+// fromInside makes a relayed handshake come from its sender's address inside. Under load, WireGuard answers with
+// a cookie, which must not end at the relay, and limits the handshakes of each address.
+func fromInside(from []conn.Endpoint) func(i int, sender netip.Addr) {
+	return func(i int, sender netip.Addr) {
+		from[i] = &conn.StdNetEndpoint{AddrPort: netip.AddrPortFrom(sender, 1)}
+	}
+}
+
 func (b *bind) receiveUDP(receive conn.ReceiveFunc) conn.ReceiveFunc {
 	return func(buffers [][]byte, sizes []int, from []conn.Endpoint) (int, error) {
 		n, err := receive(buffers, sizes, from)
@@ -102,7 +110,7 @@ func (b *bind) receiveUDP(receive conn.ReceiveFunc) conn.ReceiveFunc {
 				sizes[i] = 0
 			}
 		}
-		b.table.Receive(time.Now(), buffers, sizes[:n], func(i int) paths.Endpoint { return from[i].(paths.Endpoint) })
+		b.table.Receive(time.Now(), buffers, sizes[:n], func(i int) paths.Endpoint { return from[i].(paths.Endpoint) }, fromInside(from))
 		return n, nil
 	}
 }
@@ -117,7 +125,7 @@ func (b *bind) receiveStreams(closed <-chan struct{}) conn.ReceiveFunc {
 				return 0, net.ErrClosed
 			}
 		}
-		b.table.Receive(time.Now(), buffers, sizes[:n], func(i int) paths.Endpoint { return from[i].(*stream) })
+		b.table.Receive(time.Now(), buffers, sizes[:n], func(i int) paths.Endpoint { return from[i].(*stream) }, fromInside(from))
 		return n, nil
 	}
 }

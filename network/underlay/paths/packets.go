@@ -104,8 +104,9 @@ func (t *Table) Send(now time.Time, to netip.Addr, packets [][]byte) {
 }
 
 // Receive takes packets that have come in, each in a buffer of at least MaxPacket bytes. It leaves WireGuard's
-// at the start of their buffers, and sets the size of all others to zero.
-func (t *Table) Receive(now time.Time, buffers [][]byte, sizes []int, from func(i int) Endpoint) {
+// at the start of their buffers, and sets the size of all others to zero. It calls relayed, which must not call
+// the Table, for those of WireGuard's handshakes that have come through a relay.
+func (t *Table) Receive(now time.Time, buffers [][]byte, sizes []int, from func(i int) Endpoint, relayed func(i int, sender netip.Addr)) {
 	type batch struct {
 		to      *peer
 		packets [][]byte
@@ -117,7 +118,7 @@ func (t *Table) Receive(now time.Time, buffers [][]byte, sizes []int, from func(
 		if sizes[i] = 0; size < minPacket || size > MaxPacket {
 			continue
 		}
-		packet, to := t.receive(now, buffers[i][:size], from(i))
+		packet, to := t.receive(now, buffers[i][:size], from(i), func(sender netip.Addr) { relayed(i, sender) })
 		switch last := len(forward) - 1; {
 		case to == nil:
 			sizes[i] = len(packet)
@@ -138,7 +139,7 @@ func (t *Table) Receive(now time.Time, buffers [][]byte, sizes []int, from func(
 
 // receive returns a packet for WireGuard, or one to pass on to a peer, or nothing. Only WireGuard's packets
 // and checks are taken from unknown senders: they authenticate themselves.
-func (t *Table) receive(now time.Time, packet []byte, from Endpoint) (out []byte, to *peer) {
+func (t *Table) receive(now time.Time, packet []byte, from Endpoint, relayedHandshake func(sender netip.Addr)) (out []byte, to *peer) {
 	w := t.senders[addrOf(from)]
 	if packet[0] == typeHalf {
 		if w == nil {
@@ -170,6 +171,9 @@ func (t *Table) receive(now time.Time, packet []byte, from Endpoint) (out []byte
 		if w.heard(now); t.crosses(now, w.peer, packet) {
 			return nil, nil
 		}
+	}
+	if relayed != nil && packet[0] != typeData {
+		relayedHandshake(relayed.peer.Addr)
 	}
 	return packet, nil
 }

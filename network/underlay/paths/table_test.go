@@ -344,6 +344,18 @@ func TestALostHandshakeIsRepeated(t *testing.T) {
 	}
 }
 
+func TestARelayedHandshakeNamesItsSender(t *testing.T) {
+	w, a, b := pair(t, symmetric, symmetric, 1)
+	relay := w.nodes[0]
+	w.until(a, b, api.PathRelay, time.Second)
+	for _, from := range []*node{a, relay} {
+		from.send(b, append([]byte{typeInitiation}, make([]byte, 147)...))
+	}
+	if w.run(100 * time.Millisecond); !slices.Equal(b.relayed, []netip.Addr{a.addr}) {
+		t.Errorf("relayed handshakes came from %v, want %s", b.relayed, a.addr)
+	}
+}
+
 // TestStrangersGetNothing sends a relay what members have sent, from another address.
 func TestStrangersGetNothing(t *testing.T) {
 	w, a, b := pair(t, symmetric, symmetric, 1)

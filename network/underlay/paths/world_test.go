@@ -97,7 +97,8 @@ type node struct {
 	due         time.Time
 	actions     []Action
 	got         [][]byte
-	bytes       int // sent and received, with the headers of UDP and IPv4
+	relayed     []netip.Addr // senders of handshakes
+	bytes       int          // sent and received, with the headers of UDP and IPv4
 }
 
 func newWorld(t testing.TB) *world {
@@ -200,7 +201,9 @@ func (n *node) receive(data []byte, from netip.AddrPort) {
 	n.bytes += len(data) + 28
 	buffer, sizes := make([]byte, max(len(data), MaxPacket)), []int{len(data)}
 	copy(buffer, data)
-	n.Receive(n.w.now, [][]byte{buffer}, sizes, func(int) Endpoint { return endpoint{from} })
+	n.Receive(n.w.now, [][]byte{buffer}, sizes, func(int) Endpoint { return endpoint{from} }, func(_ int, sender netip.Addr) {
+		n.relayed = append(n.relayed, sender)
+	})
 	if sizes[0] > 0 {
 		n.got = append(n.got, buffer[:sizes[0]])
 	}
