@@ -77,6 +77,8 @@ type Client struct {
 	log     *zap.Logger
 	last    *assembly // with the last complete state; nil before that
 	metered bool      // the last session was
+	newest  newestTerm
+	reads   atomic.Uint64 // counts those that have received something from a leader
 
 	refused atomic.Pointer[replacedError] // the leader that the node does not follow; nil during a session
 	removed atomic.Bool                   // see Removed
@@ -122,17 +124,14 @@ func (c *Client) Run(ctx context.Context) error {
 		if !connected.IsZero() && time.Since(connected) > steady {
 			pause = minPause
 		}
+		pause = min(pause, c.longestPause(err))
 		c.noteRemoval(err)
 		c.log.Info("session lost; reconnecting", zap.Error(err), zap.Duration("pause", pause))
 		// Jitter keeps a thousand nodes from connecting to a new leader at once.
 		if !notify.Sleep(ctx, pause/2+rand.N(pause)) {
 			return ctx.Err()
 		}
-		if pause *= 2; c.metered {
-			pause = min(pause, meteredPause)
-		} else {
-			pause = min(pause, maxPause)
-		}
+		pause *= 2
 		c.ready.Notify()
 	}
 }
@@ -170,12 +169,18 @@ func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-ch
 	ticker := time.NewTicker(timing{period: defaultHeartbeat}.interval())
 	defer ticker.Stop()
 	c.ready.Notify()
+	var r timing
+	answer := awaited{reads: &c.reads}
 	for {
 		var frames []nodeFrame
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case r := <-beats:
+		case <-answer.due:
+			if answer.missing() {
+				return errors.New("the leader does not answer a request to renew leases")
+			}
+		case r = <-beats:
 			ticker.Reset(r.interval())
 			frames = []nodeFrame{{Period: r.period, Interval: r.longer, Metered: r.metered}}
 		case claim := <-replacement:
@@ -188,6 +193,9 @@ func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-ch
 			}
 		}
 		for i := range frames {
+			if r.metered && frames[i].Renew != nil {
+				answer.within(timing{period: r.period}.patience() + c.cfg.Link().Stall(sessionLosses))
+			}
 			if err := enc.Encode(&frames[i]); err != nil {
 				return err
 			}
@@ -205,6 +213,7 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 	var r timing // not known before the welcome
 	alive := func() { silence.Reset(r.patience() + c.cfg.Link().Stall(sessionLosses)) }
 	frames := newFrameReader(heard{stream, func() {
+		c.reads.Add(1)
 		if r.period > 0 { // a large frame may take longer than that to arrive
 			alive()
 		}
@@ -219,6 +228,9 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 	term, claim := f.Welcome.Term, f.Welcome.Claim
 	if ok, instead := c.cfg.Follow(term, claim); !ok {
 		return c.part(ctx, base, instead, replacement, stream, frames)
+	}
+	if !c.newest.admits(term, time.Now()) {
+		return errDeposed
 	}
 	c.refused.Store(nil)
 	c.removed.Store(false) // a manager that was behind may not have known the node yet

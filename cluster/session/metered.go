@@ -2,8 +2,11 @@ package session
 
 import (
 	"bytes"
+	"errors"
 	"maps"
+	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"shoal/cluster/store"
@@ -15,7 +18,7 @@ import (
 
 const (
 	meteredInterval = time.Minute
-	// meteredPause bounds the backoff of such a node: each attempt to connect costs kilobytes.
+	// meteredPause bounds the backoff of such a node: each attempt that reaches a manager costs kilobytes.
 	meteredPause = 30 * time.Second
 	// meteredPackFrom is the size from which compression saves more than base64 adds.
 	meteredPackFrom = 512
@@ -32,6 +35,37 @@ func timingOf(v *store.View, nodeID string, period time.Duration) timing {
 		return timing{period: period, longer: max(meteredInterval, period), metered: true}
 	}
 	return timing{period: period}
+}
+
+// longestPause bounds the backoff after an error. An attempt that got no TCP connection has cost
+// next to nothing, so a metered node is back as soon as any other when its link is.
+func (c *Client) longestPause(err error) time.Duration {
+	if op, ok := errors.AsType[*net.OpError](err); !c.metered || ok && op.Op == "dial" {
+		return maxPause
+	}
+	return meteredPause
+}
+
+// awaited is an answer that a metered node needs before its next heartbeat: a lease would end long
+// before that shows that the leader is lost. Anything from the leader counts, as the answer may wait
+// behind a large frame.
+type awaited struct {
+	reads  *atomic.Uint64
+	before uint64           // reads when the question was sent
+	due    <-chan time.Time // nil if there is no question
+}
+
+// within notes a question. An earlier one without an answer keeps its time.
+func (a *awaited) within(d time.Duration) {
+	if now := a.reads.Load(); a.due == nil || now != a.before {
+		a.before, a.due = now, time.After(d)
+	}
+}
+
+// missing reports whether nothing has come, once the answer is due.
+func (a *awaited) missing() bool {
+	a.due = nil
+	return a.reads.Load() == a.before
 }
 
 // postpone reports whether all that has changed can wait for the answer to the node's next
