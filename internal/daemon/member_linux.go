@@ -130,7 +130,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	describe := &describer{id, h.features, h.engine, plan.Credentials, renewer.Changed(), l.net, h.mesh.networkless, l.inUse, l.floating, l.nodenet, outbox, log}
 
 	facts := &collect.Node{
-		NodeID: id.NodeID, DataPathPort: id.DataPathPort, State: state.Load, Managers: c.managers, Hosts: c.hosts, Cluster: c.node,
+		NodeID: id.NodeID, DataPathPort: id.DataPathPort, State: state.Load, Kept: keeper.Resumed, Managers: c.managers, Hosts: c.hosts, Cluster: c.node,
 		Credentials: plan.Credentials, RenewalDue: renewer.Due, Network: l.net, Mesh: h.mesh, Routes: h.mesh.http, Names: l.nameServer, WireGuard: l.wireguard, Underlay: l.nodenet, Paths: l.underlay.Status, InUse: l.inUse, Floating: l.floating,
 		Containers: h.engine.List, HeldBy: engine.HeldBy, FileSystem: h.disk.measure, ImagesStuck: l.images.Stuck, Store: c.store, Session: m.hasSession, Refused: client.Refused, Replaced: m.isReplaced,
 	}

@@ -196,6 +196,7 @@ type Encrypted struct {
 // Drift is the difference between this node and its desired state.
 type Drift struct {
 	Known      bool // the managers have sent the desired state
+	Kept       bool `json:",omitempty"` // they did so before the host booted: it is the part that the node kept on disk
 	Network    []string
 	Mesh       []string
 	Routes     string   // why this node does not serve HTTP routes; "" if it does, or there are none

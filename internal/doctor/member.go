@@ -267,6 +267,9 @@ func (f *findings) drift(d Drift) {
 		return
 	}
 	before := len(*f)
+	if d.Kept {
+		f.warn(CheckDrift, "state", "no manager has answered since the host booted: this node serves only tasks with shoal.stay, from the state on its disk", "see reachability above")
+	}
 	const restored = "shoal restores it by itself within seconds: if this stays, the daemon's log says why; look for another program that writes the host's firewall or routes"
 	for _, n := range d.Network {
 		f.fail(CheckDrift, "network", n, restored)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -40,6 +41,8 @@ type Keeper struct {
 	mu    sync.Mutex     // held while the kept state is applied
 	state *api.NodeState // the last one from the managers; nil before the first
 
+	resumed atomic.Bool // see Resumed
+
 	certsMu sync.Mutex
 	certs   map[string]Certificate
 
@@ -61,9 +64,13 @@ func New(cfg Config) *Keeper {
 func (k *Keeper) Set(s *api.NodeState) {
 	k.mu.Lock()
 	k.state = s
+	k.resumed.Store(false)
 	k.mu.Unlock()
 	k.changed.Notify()
 }
+
+// Resumed reports whether the node serves from the kept state.
+func (k *Keeper) Resumed() bool { return k.resumed.Load() }
 
 func (k *Keeper) current() *api.NodeState {
 	k.mu.Lock()
@@ -127,6 +134,7 @@ func (k *Keeper) resume(ctx context.Context, kept *api.NodeState, apply func(con
 	defer k.mu.Unlock()
 	if k.state == nil {
 		k.log.Warn("no manager answers; serving the tasks that stay from the kept state", zap.Int("tasks", len(kept.Tasks)))
+		k.resumed.Store(true)
 		apply(ctx, kept)
 	}
 }

@@ -131,6 +131,12 @@ func TestResume(t *testing.T) {
 			}
 			n.expectCertificate("first")
 		}
+		if !n.Resumed() {
+			t.Error("it does not say that the kept state is in use")
+		}
+		if n.Set(state()); n.Resumed() {
+			t.Error("it says that the kept state is in use after one from the managers")
+		}
 		n.reboot()
 		n.Set(state())
 		if n.after(time.Minute) != nil {

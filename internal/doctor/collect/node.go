@@ -35,6 +35,7 @@ type Node struct {
 	NodeID       string
 	DataPathPort uint32
 	State        func() *api.NodeState // last state from the managers; nil before the first
+	Kept         func() bool           // State is the one that the node kept on disk
 	Managers     *rpc.Managers
 	Hosts        *gossip.Gossip
 	Cluster      *cluster.Node
@@ -255,7 +256,7 @@ func (n *Node) examineAll(ctx context.Context, s *api.NodeState) []doctor.Peer {
 
 // drift compares the desired state with the kernel and the engine.
 func (n *Node) drift(ctx context.Context, s *api.NodeState) doctor.Drift {
-	d := doctor.Drift{Known: true}
+	d := doctor.Drift{Known: true, Kept: n.Kept()}
 	network, err := n.Network.Differences()
 	if err != nil {
 		network = append(network, "cannot be read: "+err.Error())
