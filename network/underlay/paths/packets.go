@@ -168,6 +168,9 @@ func (t *Table) receive(now time.Time, packet []byte, from Endpoint, relayedHand
 		return nil, nil
 	}
 	if w != nil {
+		if packet[0] == typeData {
+			w.peer.unheard = time.Time{}
+		}
 		if w.heard(now); t.crosses(now, w.peer, packet) {
 			return nil, nil
 		}

@@ -30,6 +30,7 @@ type session struct {
 
 	initiated time.Time // when a handshake began; zero once there is a session
 	tries     int
+	unheard   time.Time // since when data is sent, and nothing of WireGuard's comes back; zero if something has
 }
 
 func newSession() session { return session{own: rand.Uint32() | 1} }
@@ -131,6 +132,19 @@ func (t *Table) sending(now time.Time, p *peer, packet []byte) {
 		t.net.Wake()
 	case typeData:
 		p.initiated, p.tries = time.Time{}, 0
+		t.renewUnheard(now, p)
+	}
+}
+
+// renewUnheard begins a handshake if checks are answered and data is not. The peer may have dropped a session
+// that this node takes for young, as after a suspend, when its clock stood still.
+func (t *Table) renewUnheard(now time.Time, p *peer) {
+	switch w := p.current; {
+	case p.unheard.IsZero() || now.Sub(p.used) > activeFor/2 || !w.works(now):
+		p.unheard = now
+	case now.Sub(p.unheard) > time.Second+4*w.rtt && w.answered.After(p.unheard) && w.open == 0:
+		p.unheard = now.Add(activeFor) // data may go one way only; WireGuard answers it by then
+		t.handshake(now, p)
 	}
 }
 

@@ -356,6 +356,25 @@ func TestARelayedHandshakeNamesItsSender(t *testing.T) {
 	}
 }
 
+func TestASessionThatThePeerHasDroppedIsRenewed(t *testing.T) {
+	w, a, b := pair(t, noNAT, noNAT, 0)
+	w.until(a, b, api.PathDirect, time.Second)
+	a.actions = nil
+	for range 3 { // the last packet of an exchange has no answer
+		w.run(3*time.Second, talk(a, b))
+		w.run(time.Second)
+		a.send(b, data(100))
+		w.run(time.Minute)
+	}
+	if len(a.actions) > 0 {
+		t.Fatalf("actions while data is answered: %v", a.actions)
+	}
+	w.run(5*time.Second, func() { a.send(b, data(100)) })
+	if want := []Action{{Peer: b.addr, Handshake: b.private.PublicKey()}}; !slices.Equal(a.actions, want) {
+		t.Errorf("actions: %v, want %v", a.actions, want)
+	}
+}
+
 // TestStrangersGetNothing sends a relay what members have sent, from another address.
 func TestStrangersGetNothing(t *testing.T) {
 	w, a, b := pair(t, symmetric, symmetric, 1)
