@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ const (
 	// may last without being worth a line.
 	moveAway, moveQuiet = time.Minute, 5 * time.Second
 )
+
+var errNoNetwork = errors.New("the manager that answers knows of no WireGuard network")
 
 // moveToWireGuard moves an existing cluster to a WireGuard network, and waits until all nodes are in it.
 func moveToWireGuard(ctx context.Context, cli *command.CLI, f flags.Set) error {
@@ -63,7 +66,7 @@ func followMove(ctx context.Context, cli *command.CLI) error {
 		var cluster api.Swarm
 		if err := cli.Ask(ctx, http.MethodGet, "/swarm", nil, &cluster); err != nil || cluster.WireGuard == nil {
 			if ctx.Err() != nil || time.Since(answered) > moveAway {
-				return fmt.Errorf("the move goes on; this command shows again how far it is: %w", err)
+				return fmt.Errorf("the move goes on; this command shows again how far it is: %w", cmp.Or(err, ctx.Err(), errNoNetwork))
 			}
 			continue
 		}

@@ -181,6 +181,8 @@ func moveNode(ctx context.Context, c *control.Control, n *api.Node) error {
 		}
 	} else if n.Status.State != swarm.NodeStateReady {
 		problem = `it is down: start it, or remove it with "shoal node rm"`
+	} else {
+		problem = "it was told to move; its daemon's log says why it has not"
 	}
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
 		n, ok := tx.Nodes.Get(n.ID)
