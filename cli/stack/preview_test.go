@@ -135,6 +135,9 @@ volumes:
 		}
 	}
 	own := []string{"shop--pr-1_plain", "shop--pr-1_-shop_data", "shop--pr-1_nfs", "shop--pr-1_-written"}
+	for i := range own {
+		own[i] += ".shoal-preview" // a stack shop--pr-1 may have left the others on nodes
+	}
 	equal(t, "sources", got, append(slices.Clone(own), "read", "/etc/ssl", own[3], own[3]))
 	equal(t, "to be removed", c.volumes, own)
 	equal(t, "labels", specs["a"].TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.Labels,

@@ -96,6 +96,11 @@ func (c *previewConverter) own(name string) string {
 	return c.stack.Name + "_-" + name
 }
 
+// ownVolume returns the preview's name for a volume.
+func (c *previewConverter) ownVolume(name string) string {
+	return c.own(name) + api.PreviewVolumeSuffix
+}
+
 func (c *previewConverter) renameObjects() {
 	rename := func(kind string, name *string) {
 		c.renamed[kind+" "+*name] = c.own(*name)
@@ -237,7 +242,7 @@ func (c *previewConverter) volume(m *mount.Mount) {
 	case external:
 		c.note("it gets an empty volume instead of the external one %s", m.Source)
 	case elsewhere:
-		c.note("volume %s is an empty one on a node: its driver may lead to the data of the real stack", c.own(m.Source))
+		c.note("volume %s is an empty one on a node: its driver may lead to the data of the real stack", c.ownVolume(m.Source))
 		o.DriverConfig = nil
 	}
 	labels := map[string]string{compose.LabelNamespace: c.stack.Name}
@@ -250,14 +255,14 @@ func (c *previewConverter) volume(m *mount.Mount) {
 		labels[api.HomeLabel] = "true"
 	}
 	o.Labels = labels
-	m.Source, m.VolumeOptions = c.own(m.Source), o
+	m.Source, m.VolumeOptions = c.ownVolume(m.Source), o
 }
 
 // writes reports whether any service of the preview may write to a volume.
 func (c *previewConverter) writes(volume string) bool {
 	return slices.ContainsFunc(c.stack.Services, func(s compose.Service) bool {
 		return slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
-			return m.Type == mount.TypeVolume && !m.ReadOnly && (m.Source == volume || m.Source == c.own(volume))
+			return m.Type == mount.TypeVolume && !m.ReadOnly && (m.Source == volume || m.Source == c.ownVolume(volume))
 		})
 	})
 }

@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // StackPreview is a copy of a stack that is removed after its time.
 type StackPreview struct {
@@ -27,6 +30,15 @@ const PreviewSeparator = "--"
 
 // PreviewStack returns the name of the stack that is a preview of another.
 func PreviewStack(of, name string) string { return of + PreviewSeparator + name }
+
+// PreviewVolumeSuffix ends the names of the volumes of previews. A removed stack of the same name may have left volumes
+// on nodes, also on those that cannot be asked: with names of its own, a preview neither mounts nor deletes them.
+const PreviewVolumeSuffix = ".shoal-preview"
+
+// IsPreviewVolume reports whether a name is one that a preview gives its volumes.
+func IsPreviewVolume(stack, name string) bool {
+	return strings.HasPrefix(name, stack+"_") && strings.HasSuffix(name, PreviewVolumeSuffix)
+}
 
 // StackPreviewRequest creates or renews a preview.
 type StackPreviewRequest struct {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -118,10 +117,10 @@ func ending(v *store.View, p *api.StackPreview, now time.Time) *api.StackPreview
 
 // ownVolume reports whether a volume is a preview's by both its name and its labels. Only those are ever deleted.
 func ownVolume(stack, name string, labels map[string]string) bool {
-	return labels[api.StackLabel] == stack && strings.HasPrefix(name, stack+"_")
+	return labels[api.StackLabel] == stack && api.IsPreviewVolume(stack, name)
 }
 
-// volumesOf returns a stack's volumes with a home.
+// volumesOf returns a preview's volumes with a home.
 func volumesOf(v *store.View, stack string) (out []*api.Volume) {
 	for vol := range v.Volumes.All() {
 		if ownVolume(stack, vol.Name, vol.Labels) {

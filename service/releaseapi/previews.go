@@ -78,8 +78,9 @@ func validPreview(req api.StackPreviewRequest, stack string) error {
 		return control.Invalid("ttl %s: a preview may stay for up to %d days after each deployment", req.TTL, maxTTL/(24*time.Hour))
 	}
 	for _, name := range req.Volumes {
-		if !strings.HasPrefix(name, stack+"_") || len(name) > maxVolumeLen {
-			return control.Invalid("volume %q: the names of a preview's volumes begin with %s_, and have up to %d characters", shorten(name), stack, maxVolumeLen)
+		if !api.IsPreviewVolume(stack, name) || len(name) > maxVolumeLen {
+			return control.Invalid("volume %q: the names of a preview's volumes begin with %s_, end with %s, and have up to %d characters",
+				shorten(name), stack, api.PreviewVolumeSuffix, maxVolumeLen)
 		}
 	}
 	return nil
@@ -101,7 +102,7 @@ func mayBecomePreview(v *store.View, of, stack string) error {
 		return refuse("stack %s is a preview itself: name the real one, %s", of, p.Of)
 	}
 	_, followsGit := v.GitStacks.One(store.ByName, stack)
-	if exists(v, stack) || followsGit || len(volumesOf(v, stack)) > 0 {
+	if exists(v, stack) || followsGit || hasVolumes(v, stack) {
 		return refuse("stack %s exists and is no preview, or its volumes do: choose another name, or remove it first", stack)
 	}
 	var others []string
@@ -115,6 +116,16 @@ func mayBecomePreview(v *store.View, of, stack string) error {
 		return refuse("stack %s has %d previews, which is all that it may have: remove one with 'shoal stack rm': %s", of, len(others), strings.Join(others, ", "))
 	}
 	return nil
+}
+
+// hasVolumes reports whether a stack has volumes with a home.
+func hasVolumes(v *store.View, stack string) bool {
+	for vol := range v.Volumes.All() {
+		if vol.Labels[api.StackLabel] == stack && strings.HasPrefix(vol.Name, stack+"_") {
+			return true
+		}
+	}
+	return false
 }
 
 // giveQuota gives a preview the limits of its real stack, unless an administrator has set others.

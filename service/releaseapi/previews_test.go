@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/store"
 	"shoal/internal/access"
@@ -90,11 +92,12 @@ func TestPreviewTakesNoStackOver(t *testing.T) {
 func TestBadPreviews(t *testing.T) {
 	w := newWorld(t)
 	for text, req := range map[string]api.StackPreviewRequest{
-		`preview "PR_1"`:     {Of: "shop", Name: "PR_1"},
-		`preview "a--b"`:     {Of: "shop", Name: "a--b"},
-		`"a/b" is not`:       {Of: "a/b", Name: "a"},
-		"up to 90 days":      {Of: "shop", Name: "a", TTL: 91 * day},
-		`volume "shop_data"`: {Of: "shop", Name: "a", Volumes: []string{"shop_data"}},
+		`preview "PR_1"`:          {Of: "shop", Name: "PR_1"},
+		`preview "a--b"`:          {Of: "shop", Name: "a--b"},
+		`"a/b" is not`:            {Of: "a/b", Name: "a"},
+		"up to 90 days":           {Of: "shop", Name: "a", TTL: 91 * day},
+		"end with .shoal-preview": {Of: "shop", Name: "a", Volumes: []string{"shop--a_data"}},
+		`volume "shop_data"`:      {Of: "shop", Name: "a", Volumes: []string{"shop_data"}},
 	} {
 		_, err := releaseapi.BeginPreview(t.Context(), w.Control, req)
 		controltest.WantError(t, err, errdefs.IsInvalidArgument, text)
@@ -164,7 +167,7 @@ func (e engineVolumes) RunVolumeJob(_ context.Context, _ string, job api.VolumeJ
 
 func TestPreviewEnds(t *testing.T) {
 	w := newWorld(t)
-	volumes := engineVolumes{"shop--a_data": "shop--a", "shop--a_x_data": "shop--a_x", "shop_data": "shop"}
+	volumes := engineVolumes{"shop--a_data.shoal-preview": "shop--a", "shop--a_x_data.shoal-preview": "shop--a_x", "shop_data": "shop"}
 	w.Volumes = volumes
 	collect := func(after time.Duration) (previews int) {
 		w.now = w.now.Add(after)
@@ -174,7 +177,7 @@ func TestPreviewEnds(t *testing.T) {
 		return w.View().StackPreviews.Len()
 	}
 	w.set("web")
-	_, err := releaseapi.BeginPreview(t.Context(), w.Control, api.StackPreviewRequest{Of: "shop", Name: "a", TTL: 2 * day, Volumes: []string{"shop--a_data", "shop--a_x_data"}})
+	_, err := releaseapi.BeginPreview(t.Context(), w.Control, api.StackPreviewRequest{Of: "shop", Name: "a", TTL: 2 * day, Volumes: []string{"shop--a_data.shoal-preview", "shop--a_x_data.shoal-preview"}})
 	w.must(err)
 	w.CreateNetwork(controltest.Overlay("shop--a_net", func(r *network.CreateRequest) { r.Labels = map[string]string{api.StackLabel: "shop--a"} }))
 	w.Create(controltest.Spec("shop--a_web", controltest.InStack("shop--a"), controltest.OnNetworks("shop--a_net"), w.secret("shop--a_key", "shop--a", "x")))
@@ -195,8 +198,32 @@ func TestPreviewEnds(t *testing.T) {
 	if _, net := v.Networks.One(store.ByName, "shop--a_net"); net || v.Secrets.Len()+v.Configs.Len()+v.Chunks.Len()+v.Quotas.Len() > 0 || v.Services.Len() != 1 || w.named("web") == nil {
 		t.Error("something of it is left, or the real stack is not")
 	}
-	if _, left := volumes["shop--a_data"]; left || len(volumes) != 2 {
+	if _, left := volumes["shop--a_data.shoal-preview"]; left || len(volumes) != 2 {
 		t.Errorf("volumes: %v", volumes)
+	}
+}
+
+// TestPreviewSparesVolumesOfEarlierStack: they stay even if one of its services has mounted them.
+func TestPreviewSparesVolumesOfEarlierStack(t *testing.T) {
+	w := newWorld(t)
+	volumes := engineVolumes{"shop--eu_data": "shop--eu", "shop--eu_data.shoal-preview": "shop--eu"}
+	w.Volumes = volumes
+	w.mustPreview(w.Control, "eu")
+	labels := map[string]string{api.StackLabel: "shop--eu"}
+	id := controltest.MustCreate(t, w.Control, controltest.Spec("shop--eu_db", controltest.InStack("shop--eu"), func(s *swarm.ServiceSpec) {
+		for name := range volumes {
+			box := s.TaskTemplate.ContainerSpec
+			box.Mounts = append(box.Mounts, mount.Mount{Type: mount.TypeVolume, Source: name, Target: "/" + name, VolumeOptions: &mount.VolumeOptions{Labels: labels}})
+		}
+	}))
+	w.Put(&api.Task{Meta: api.Meta{ID: api.NewID()}, ServiceID: id, Slot: 1})
+	w.Put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: "shop--eu_homed", Labels: labels, State: api.VolumeReady, Home: "node1"})
+	w.endPreview("shop--eu")
+	if _, stays := volumes["shop--eu_data"]; !stays || len(volumes) != 1 {
+		t.Errorf("volumes: %v", volumes)
+	}
+	if vol, ok := w.View().Volumes.One(store.ByName, "shop--eu_homed"); !ok || vol.State != api.VolumeReady {
+		t.Errorf("the one with a home: %+v", vol)
 	}
 }
 
