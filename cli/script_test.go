@@ -67,7 +67,7 @@ func TestScripts(t *testing.T) {
 // serveFiles serves the API from a script's files: GET /services/web from api/GET/services/web. The third such request
 // gets api/GET/services/web.3 if it exists, and so do later ones until a higher number exists. If a script needs both a
 // list and its entries, GET /services is in api/GET/services/list. A first line "HTTP 409" sets the status. A missing
-// file is a 404. Every request except GETs is written to the file "requests".
+// file is a 404. Every request except GETs is written to the file "requests", or to "history" if it records a release.
 func serveFiles(socket, dir string) (stop func(), err error) {
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
@@ -142,8 +142,9 @@ func (a *fileAPI) record(r *http.Request, path string) error {
 	if r.Method == http.MethodGet && !strings.HasPrefix(path, "/distribution") || path == "/shoal/preview" || path == "/shoal/objects/preview" { // read-only
 		return nil
 	}
+	log := "requests"
 	if strings.HasPrefix(path, "/shoal/stacks/") && strings.HasSuffix(path, "/releases") { // changes only the history
-		return nil
+		log = "history"
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -153,7 +154,7 @@ func (a *fileAPI) record(r *http.Request, path string) error {
 	if len(r.URL.RawQuery) > 0 {
 		query = "?" + r.URL.RawQuery
 	}
-	file, err := os.OpenFile(filepath.Join(a.dir, "requests"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	file, err := os.OpenFile(filepath.Join(a.dir, log), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}

@@ -123,23 +123,23 @@ func runFolder(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	build, err := folderBuild(dir, in)
 	if err != nil {
-		return err
+		return notBegun(ctx, cli, name, err)
 	}
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
 	built, err := loadFolder(ctx, cli, in, name, dir)
 	if err != nil {
-		return err
+		return notBegun(ctx, cli, name, err)
 	}
 	built.Services[0].Build = build
 	if err := newDeployment(cli, built, in).build(ctx, in); err != nil {
-		return err
+		return notBegun(ctx, cli, name, err)
 	}
 	// A build takes long, and what others have set meanwhile stays, too.
 	stack, err := loadFolder(ctx, cli, in, name, dir)
 	if err != nil {
-		return err
+		return notBegun(ctx, cli, name, err)
 	}
 	from := built.Services[0].Spec
 	setBuilt(&stack.Services[0].Spec, from.TaskTemplate.ContainerSpec.Image, from.Labels[api.BuildInputsLabel], from.TaskTemplate.Placement.Platforms)

@@ -62,14 +62,14 @@ type deployment struct {
 
 func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := checkGitFlags(in); err != nil {
-		return err
+		return notBegun(ctx, cli, namedStack(in), err)
 	}
 	if in.Changed("git") {
 		return deployFromGit(ctx, cli, in)
 	}
 	stack, p, err := loadStack(ctx, cli, in)
 	if err != nil {
-		return err
+		return notBegun(ctx, cli, namedStack(in), err)
 	}
 	d := newDeployment(cli, stack, in)
 	d.asPreview = p
@@ -105,16 +105,16 @@ func (d *deployment) run(ctx context.Context, in command.Input) error {
 	}
 	if d.conditional {
 		if err := d.OnlyIf(ctx, d.stack.Name, flags.Get[uint64](in.Set, "if-index")); err != nil {
-			return err
+			return notBegun(ctx, d.CLI, d.stack.Name, err)
 		}
 	}
 	d.warnIfFollowed(ctx)
 	if err := d.beginPreview(ctx); err != nil {
-		return err
+		return notBegun(ctx, d.CLI, d.stack.Name, err)
 	}
 	err := d.build(ctx, in)
 	if ctx.Err() != nil {
-		return cmp.Or(err, ctx.Err())
+		return notBegun(ctx, d.CLI, d.stack.Name, cmp.Or(err, ctx.Err()))
 	}
 	release := d.beginRelease(ctx, in) // also after a failed build: a rollback must not take back the release before
 	if err == nil {

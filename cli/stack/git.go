@@ -75,7 +75,7 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	for _, setting := range in.List("set") {
 		name, value, err := settingOf(setting, os.LookupEnv)
 		if err != nil {
-			return err
+			return notBegun(ctx, cli, spec.Stack, err)
 		}
 		spec.Set = append(spec.Set, name+"="+value)
 	}
@@ -84,7 +84,7 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	}
 	var g api.GitStatus
 	if err := cli.Ask(ctx, http.MethodPost, gitStacks, spec, &g); err != nil {
-		return err
+		return notBegun(ctx, cli, spec.Stack, err)
 	}
 	if spec.Credentials != "" && strings.HasPrefix(spec.URL, "http://") {
 		cli.Warn([]string{"over http://, the credentials are not encrypted"})

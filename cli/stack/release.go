@@ -89,6 +89,35 @@ func (r *openRelease) withdraw(ctx context.Context) {
 	}
 }
 
+// refusalWithin limits how long a cluster that does not answer delays the error of a deployment.
+const refusalWithin = 3 * time.Second
+
+// notBegun returns the error of a deployment that has failed before beginRelease, and tells the cluster if it can:
+// "stack deploy || stack rollback" must not take back the release before. stack is "" if its name is unknown.
+func notBegun(ctx context.Context, cli *command.CLI, stack string, err error) error {
+	if stack != "" {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refusalWithin)
+		defer cancel()
+		_ = cli.Ask(ctx, http.MethodPost, releasesPath(stack), api.Deployment{ID: api.NewID(), Result: api.ReleaseRefused}, nil)
+	}
+	return err
+}
+
+// namedStack returns the stack that the command line of stack deploy names; "" if it names none.
+func namedStack(in command.Input) string {
+	names := in.Args
+	if isArtifact(names[0]) {
+		names = names[1:]
+	}
+	switch {
+	case len(names) != 1 || validStacks(names) != nil:
+		return ""
+	case in.Changed("preview"):
+		return api.PreviewStack(names[0], in.Text("preview"))
+	}
+	return names[0]
+}
+
 // releaseResult returns what the history says of a deployment that ended with an error, or with none.
 func releaseResult(err error, detached, interrupted bool) api.ReleaseResult {
 	var exit command.ExitError

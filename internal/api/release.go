@@ -107,3 +107,6 @@ const ReleasePrefix = "acme/releases/"
 func (f *File) IsRelease() bool {
 	return f.Of == KindConfig && strings.HasPrefix(f.Spec.Name, ReleasePrefix)
 }
+
+// ReleaseRefused is what a client says of a deployment that has failed before it began. No release has this result.
+const ReleaseRefused ReleaseResult = "refused"

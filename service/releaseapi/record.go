@@ -33,6 +33,9 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 	if d.Result == api.ReleaseDeploying {
 		return made, begin(ctx, c, stack, r)
 	}
+	if d.Result == api.ReleaseRefused {
+		return made, refused(ctx, c, stack, r)
+	}
 	err = edit(c, stack, func(h history) (err error) {
 		made, err = h.end(ctx, c, r, d.After)
 		return err
@@ -52,7 +55,7 @@ func validDeployment(d api.Deployment) error {
 	case d.ID == "" || len(d.ID) > control.MaxNameLen:
 		return control.Invalid("ID %q of the deployment: must have 1 to %d characters", shorten(d.ID), control.MaxNameLen)
 	case !control.OneOf(d.Result, api.ReleaseDeploying, api.ReleaseSucceeded, api.ReleaseFailed, api.ReleaseRolledBack,
-		api.ReleaseUnplaceable, api.ReleaseTimedOut, api.ReleaseUnfinished, api.ReleaseConverging):
+		api.ReleaseUnplaceable, api.ReleaseTimedOut, api.ReleaseUnfinished, api.ReleaseConverging, api.ReleaseRefused):
 		return control.Invalid("result %q of the deployment: this version of shoal knows no such result", shorten(string(d.Result)))
 	}
 	return nil
@@ -67,6 +70,23 @@ func begin(ctx context.Context, c *control.Control, stack string, r api.Release)
 		r.Number = h.next()
 		return h.write(ctx, c, r, nil)
 	})
+}
+
+// refused notes a deployment that has failed before it began, so that the next rollback changes nothing. One that is
+// under way is left alone.
+func refused(ctx context.Context, c *control.Control, stack string, r api.Release) error {
+	ifIdle := func(change func(history) error) error {
+		return edit(c, stack, func(h history) error {
+			if h.open != nil {
+				return nil
+			}
+			return change(h)
+		})
+	}
+	if err := ifIdle(func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) }); err != nil {
+		return err
+	}
+	return ifIdle(func(h history) error { return h.endUnchanged(ctx, c, r) })
 }
 
 // end makes the stack as it is the release of a deployment. after has the dependencies that have changed.

@@ -208,3 +208,23 @@ func TestNodesKeepImagesOfReleases(t *testing.T) {
 		t.Errorf("needed: %v", got)
 	}
 }
+
+func TestRollbackAfterDeploymentThatNeverBegan(t *testing.T) {
+	w := newWorld(t)
+	refuse := func() { w.record(api.Deployment{ID: api.NewID(), Result: api.ReleaseRefused}) }
+	refuse() // of a stack that is still to come
+	w.deployImage(ok, "web:1")
+	second := w.deploy(ok, func() {
+		w.set("web", controltest.Image("web:2"))
+		refuse()
+	})
+	if second != 2 {
+		t.Fatalf("it has ended another deployment: %q", w.history())
+	}
+	refuse()
+	w.wantRollback(0, 2)
+
+	w.set("web", replicas(3))
+	refuse()
+	w.wantRollback(0, 2) // not 1: the scaling, which has not converged, does not hide the refusal
+}
