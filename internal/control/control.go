@@ -116,6 +116,10 @@ type core struct {
 	Builders     Builders
 	Transferred  func(*api.VolumeOperation) uint64
 
+	// Followers has a channel for each git stack that this manager follows, by ID. It is closed once no commit is
+	// being deployed, and none will be.
+	Followers sync.Map
+
 	refused *audit.Collector // see Refused
 }
 

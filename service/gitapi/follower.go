@@ -65,7 +65,13 @@ func (l Leader) Run(ctx context.Context) error {
 				until, stop := context.WithCancel(ctx)
 				f = &follower{Leader: l, id: g.ID, log: l.Control.Log.With(zap.String("stack", g.Stack)), asked: notify.NewChan(), fetches: fetches, stop: stop}
 				followers[g.ID] = f
-				running.Go(func() { f.run(until) })
+				ended := make(chan struct{})
+				l.Control.Followers.Store(g.ID, ended)
+				running.Go(func() {
+					defer close(ended)
+					defer l.Control.Followers.CompareAndDelete(g.ID, ended)
+					f.run(until)
+				})
 			}
 			if g.Asked > f.told && !g.Settled(g.Asked) {
 				f.told = g.Asked

@@ -97,6 +97,9 @@ func (w *world) deploy(ctx context.Context, _ string, job api.GitJob, as access.
 	event := job.Commit
 	if !notify.Sleep(ctx, 10*time.Second) {
 		event += " interrupted"
+		if job.Commit == "stubborn" {
+			time.Sleep(3 * time.Second)
+		}
 	}
 	w.set(func() { w.events = append(w.events, event) })
 	return api.GitResult{Began: true}
@@ -247,6 +250,19 @@ func TestUnfollow(t *testing.T) {
 		}
 		w.set(func() { w.head = "b" })
 		w.after(time.Hour, "a interrupted")
+	})
+}
+
+// TestUnfollowWaits: what a deployment creates in its last moments would outlast "stack rm".
+func TestUnfollowWaits(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set(func() { w.head = "stubborn" })
+		w.follow(w.Control)
+		w.after(time.Second)
+		if err := gitapi.Unfollow(t.Context(), w.Control, "shop"); err != nil {
+			t.Fatal(err)
+		}
+		w.after(0, "stubborn interrupted")
 	})
 }
 

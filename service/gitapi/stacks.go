@@ -139,15 +139,28 @@ func find(v *store.View, stack string) (*api.GitStack, error) {
 	return nil, errdefs.ErrNotFound.WithMessage("stack " + stack + " follows no repository")
 }
 
-// Unfollow ends the following, and a deployment that is under way. The stack stays as it is.
+// Unfollow ends the following, and a deployment that is under way. The stack stays as it is. It returns when that
+// deployment has ended, so that "stack rm" finds all that it has created.
 func Unfollow(ctx context.Context, c *control.Control, stack string) error {
-	return c.Update(ctx, func(tx *store.Tx) error {
+	var id string
+	err := c.Update(ctx, func(tx *store.Tx) error {
 		g, err := find(c.Sees(&tx.View), stack)
 		if err != nil {
 			return err
 		}
-		return tx.Delete(api.KindGitStack, g.ID)
+		id = g.ID
+		return tx.Delete(api.KindGitStack, id)
 	})
+	ended, followed := c.Followers.Load(id)
+	if err != nil || !followed {
+		return err
+	}
+	select {
+	case <-ended.(chan struct{}):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // Inspect returns how a stack follows its repository.
