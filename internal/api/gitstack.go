@@ -115,6 +115,8 @@ type GitFetch struct {
 	URL, Ref    string
 	HostKey     string
 	Credentials []byte
+	// Guarded refuses the addresses of OnlyFromNode.
+	Guarded bool
 	// Dir gets the commit's files, unless it is "" or the commit is Have.
 	Dir  string
 	Have string

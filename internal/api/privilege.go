@@ -150,10 +150,16 @@ func onNode(address string) bool {
 		return true
 	}
 	if a, err := netip.ParseAddr(host); err == nil {
-		a = a.Unmap()
-		return a.IsLoopback() || a.IsUnspecified() || a.IsLinkLocalUnicast()
+		return OnlyFromNode(a)
 	}
 	// Some resolvers read 127.1 and 0x7f000001 as addresses. No domain ends with a number.
 	last := host[strings.LastIndexByte(host, '.')+1:]
 	return last != "" && last[0] >= '0' && last[0] <= '9'
+}
+
+// OnlyFromNode reports whether an address is one that only a node itself reaches: its own services, or the metadata
+// of its cloud.
+func OnlyFromNode(a netip.Addr) bool {
+	a = a.Unmap().WithZone("")
+	return a.IsLoopback() || a.IsUnspecified() || a.IsLinkLocalUnicast()
 }

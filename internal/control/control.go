@@ -121,6 +121,7 @@ type core struct {
 	Followers sync.Map
 
 	refused *audit.Collector // see Refused
+	lookups lookups          // see BeginLookup
 }
 
 // New returns a Control on a store.

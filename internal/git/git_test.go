@@ -206,10 +206,10 @@ func TestStatus(t *testing.T) {
 		}))
 		defer server.Close()
 		s := Status{Commit: "abc", Context: "shoal/shop", State: Failure, Description: strings.Repeat("ü", 200)}
-		if err := SetStatus(t.Context(), server.URL+"/team/shop.git", "bad", s); err == nil || !strings.Contains(err.Error(), "403") {
+		if err := SetStatus(t.Context(), server.URL+"/team/shop.git", "bad", false, s); err == nil || !strings.Contains(err.Error(), "403") {
 			t.Errorf("%s with a bad token: %v", endpoint, err)
 		}
-		if err := SetStatus(t.Context(), server.URL+"/team/shop.git", "good", s); err != nil || got.State != want || got.Context != s.Context || len([]rune(got.Description)) != 140 {
+		if err := SetStatus(t.Context(), server.URL+"/team/shop.git", "good", false, s); err != nil || got.State != want || got.Context != s.Context || len([]rune(got.Description)) != 140 {
 			t.Errorf("%s: %+v, %v", endpoint, got, err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"strings"
 	"time"
 
@@ -63,7 +64,7 @@ func connect(ctx context.Context, f api.GitFetch) (*session, error) {
 	if e.Protocol == "ssh" {
 		err = s.dialSSH(e, f)
 	} else {
-		err = s.dialHTTP(e, f.Credentials)
+		err = s.dialHTTP(e, f)
 	}
 	if err != nil {
 		return nil, err
@@ -75,16 +76,16 @@ func connect(ctx context.Context, f api.GitFetch) (*session, error) {
 	return s, nil
 }
 
-func (s *session) dialHTTP(e *transport.Endpoint, credentials []byte) (err error) {
+func (s *session) dialHTTP(e *transport.Endpoint, f api.GitFetch) (err error) {
 	var auth transport.AuthMethod
-	if len(credentials) > 0 {
-		user, token, err := Token(credentials)
+	if len(f.Credentials) > 0 {
+		user, token, err := Token(f.Credentials)
 		if err != nil {
 			return err
 		}
 		auth = &githttp.BasicAuth{Username: cmp.Or(user, "x-access-token"), Password: token}
 	}
-	s.UploadPackSession, err = githttp.DefaultClient.NewUploadPackSession(e, auth)
+	s.UploadPackSession, err = githttp.NewClient(&http.Client{Transport: httpTransport(f.Guarded)}).NewUploadPackSession(e, auth)
 	return err
 }
 
@@ -119,6 +120,9 @@ func (s *session) dialSSH(e *transport.Endpoint, f api.GitFetch) error {
 		return err
 	}
 	gitssh.DefaultSSHConfig = nil // each manager must reach the same server, whatever its own settings are
+	if f.Guarded {
+		e.Proxy.URL = guardedScheme + "://"
+	}
 	errOtherKey := errors.New("another host key")
 	var shown []string
 	for _, types := range hostKeyTypes {
@@ -140,6 +144,8 @@ func (s *session) dialSSH(e *transport.Endpoint, f api.GitFetch) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, errOnNode):
+		return errOnNode
 	case strings.Contains(err.Error(), "unable to authenticate"):
 		return fmt.Errorf("%s does not accept the key %s: add it to the repository as a deploy key", e.Host, ssh.FingerprintSHA256(signer.PublicKey()))
 	case len(shown) > 0:
@@ -178,6 +184,8 @@ func explain(err error, hasCredentials bool) error {
 	}
 	_, otherProtocol := errors.AsType[*packp.ErrUnexpectedData](err)
 	switch {
+	case errors.Is(unwrap(err), errOnNode):
+		return errOnNode
 	case refused && hasCredentials:
 		return errors.New("the server does not accept the credentials: has the token expired?")
 	case refused:

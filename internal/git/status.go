@@ -38,8 +38,8 @@ const (
 const maxDescription = 140
 
 // SetStatus sets the status of a commit at GitHub, Gitea, Forgejo or GitLab. An address does not say which of them
-// the server is, so their endpoints are tried until one exists.
-func SetStatus(ctx context.Context, address, token string, s Status) error {
+// the server is, so their endpoints are tried until one exists. guarded is as in api.GitFetch.
+func SetStatus(ctx context.Context, address, token string, guarded bool, s Status) error {
 	endpoints, err := statusEndpoints(address, s.Commit)
 	if err != nil {
 		return err
@@ -48,7 +48,10 @@ func SetStatus(ctx context.Context, address, token string, s Status) error {
 		s.Description = string(text[:maxDescription-1]) + "…"
 	}
 	// A redirect leads to a login page, which answers 200.
-	client := &http.Client{Timeout: connectTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := &http.Client{
+		Transport: httpTransport(guarded), Timeout: connectTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	why := errors.New("the server has no statuses of commits as GitHub, GitLab and Gitea have, or the token may not set them")
 	for _, to := range endpoints {
 		state := s.State

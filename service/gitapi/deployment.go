@@ -35,11 +35,12 @@ var (
 // deployment is that of one commit. Methods that end it accept nil.
 type deployment struct {
 	*follower
-	dir    string
-	job    api.GitJob
-	as     access.Caller
-	token  string // for the commit's status
-	record api.GitDeployment
+	dir     string
+	job     api.GitJob
+	as      access.Caller
+	token   string // for the commit's status
+	record  api.GitDeployment
+	guarded bool // see api.GitFetch
 
 	out    tail
 	cancel context.CancelCauseFunc
@@ -163,7 +164,7 @@ func (d *deployment) report(ctx context.Context, state git.State, text string) e
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	return d.SetStatus(ctx, d.job.URL, d.token, git.Status{Commit: d.job.Commit, Context: "shoal/" + d.job.Stack, State: state, Description: text})
+	return d.SetStatus(ctx, d.job.URL, d.token, d.guarded, git.Status{Commit: d.job.Commit, Context: "shoal/" + d.job.Stack, State: state, Description: text})
 }
 
 // tail keeps the last lines of what is written.

@@ -40,7 +40,7 @@ type Leader struct {
 	// Deploy carries out a job with the rights of a caller, and writes its output. It returns soon after ctx ends.
 	Deploy func(ctx context.Context, dir string, job api.GitJob, as access.Caller, out io.Writer) api.GitResult
 	// SetStatus is git.SetStatus.
-	SetStatus func(ctx context.Context, address, token string, s git.Status) error
+	SetStatus func(ctx context.Context, address, token string, guarded bool, s git.Status) error
 }
 
 // Run runs while this manager leads.
@@ -178,9 +178,10 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*de
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	d := &deployment{follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: by.Caller(), token: given.statusToken}
+	d := &deployment{follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: by.Caller(), token: given.statusToken, guarded: guarded(by)}
 	found, err := f.Control.Repositories.Fetch(ctx, api.GitFetch{
-		URL: g.URL, Ref: g.Ref, HostKey: g.HostKey, Credentials: given.credentials, Dir: filepath.Join(d.dir, Files), Have: have,
+		URL: g.URL, Ref: g.Ref, HostKey: g.HostKey, Credentials: given.credentials, Guarded: d.guarded,
+		Dir: filepath.Join(d.dir, Files), Have: have,
 	})
 	if err != nil || found.Hash == have {
 		d.discard()

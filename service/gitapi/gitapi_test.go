@@ -38,6 +38,8 @@ type world struct {
 	fetches  int
 	events   []string
 	statuses []string
+	guarded  []bool // of each connection
+	hanging  int
 }
 
 var shop = api.GitSpec{Stack: "shop", URL: "https://git.example.com/shop", Credentials: "shop_git", Set: []string{"password=s3cret"}}
@@ -63,8 +65,9 @@ func (w *world) lead() {
 	ctx, cancel := context.WithCancel(w.T.Context())
 	var done sync.WaitGroup
 	l := gitapi.Leader{Control: w.Control, Dir: w.T.TempDir(), Every: gitapi.Every, Deploy: w.deploy}
-	l.SetStatus = func(_ context.Context, _, token string, s git.Status) error {
+	l.SetStatus = func(_ context.Context, _, token string, guarded bool, s git.Status) error {
 		w.set(func() {
+			w.guarded = append(w.guarded, guarded)
 			w.statuses = append(w.statuses, fmt.Sprint(token, " ", s.Commit, " ", s.State, " ", s.Description))
 		})
 		return nil
@@ -84,6 +87,13 @@ func (w *world) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit,
 		notify.Sleep(ctx, 30*time.Second)
 		return found, errors.New("no answer")
 	}
+	if f.Ref == "hangs" {
+		w.set(func() { w.hanging++ })
+		<-ctx.Done()
+		w.set(func() { w.hanging-- })
+		return found, errors.New("no answer")
+	}
+	w.set(func() { w.guarded = append(w.guarded, f.Guarded) })
 	w.set(func() { w.fetches, found.Hash, err = w.fetches+1, w.head, w.err })
 	return found, err
 }
@@ -299,6 +309,64 @@ func TestRights(t *testing.T) {
 		if s := w.status(); !strings.Contains(s.Problem, "was removed") {
 			t.Errorf("without its token: %q", s.Problem)
 		}
+	})
+}
+
+func TestOnlyAdministratorsReachTheLeaderItself(t *testing.T) {
+	for role, want := range map[string]bool{access.Deploy: true, access.Admin: false} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.follow(w.WithToken(api.TokenRequest{Role: role}))
+			w.after(11*time.Second, "a")
+			w.set(func() {
+				if len(w.guarded) < 4 || slices.Contains(w.guarded, !want) { // the question, the download and two statuses
+					t.Errorf("role %s: guarded: %v", role, w.guarded)
+				}
+			})
+		})
+	}
+}
+
+func TestRepeatedRequestsAreBounded(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set(func() { w.err = errors.New("connection refused") })
+		try := func(c *control.Control, times int, want string) {
+			t.Helper()
+			for range times {
+				_, err := gitapi.Follow(t.Context(), c, shop)
+				controltest.WantError(t, err, errdefs.IsFailedPrecondition, want)
+			}
+		}
+		ci := w.LimitedTo("shop")
+		try(ci, 20, "connection refused")
+		try(ci, 5, "too often")
+		try(w.LimitedTo("shop"), 1, "connection refused")
+		try(w.Control, 30, "connection refused")
+		time.Sleep(7 * time.Second)
+		try(ci, 1, "connection refused")
+		try(ci, 1, "too often")
+	})
+}
+
+func TestConcurrentRequestsAreBounded(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var requests sync.WaitGroup
+		hang := func(c *control.Control, want int) {
+			t.Helper()
+			for range 10 {
+				requests.Go(func() { _, _ = gitapi.Follow(t.Context(), c, api.GitSpec{Stack: "shop", URL: shop.URL, Ref: "hangs"}) })
+			}
+			synctest.Wait()
+			w.set(func() {
+				if w.hanging != want {
+					t.Errorf("%d connections, want %d", w.hanging, want)
+				}
+			})
+		}
+		ci := w.LimitedTo("shop")
+		hang(ci, 2)
+		hang(w.Control, 8)
+		requests.Wait()
+		w.follow(ci) // the places are free again
 	})
 }
 

@@ -26,7 +26,7 @@ const (
 	maxStacks  = 500
 	maxSpec    = 64 << 10
 	maxTimeout = 24 * time.Hour
-	// resolveTimeout bounds the question which commit a ref is at.
+	// resolveTimeout bounds the question which commit a ref is at, and the wait for its turn.
 	resolveTimeout = 30 * time.Second
 )
 
@@ -43,11 +43,9 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 	if err != nil {
 		return api.GitStatus{}, err
 	}
-	asking, cancel := context.WithTimeout(ctx, resolveTimeout)
-	defer cancel()
-	found, err := c.Repositories.Fetch(asking, api.GitFetch{URL: spec.URL, Ref: spec.Ref, HostKey: spec.HostKey, Credentials: given.credentials})
+	found, err := resolve(ctx, c, &spec, given.credentials)
 	if err != nil {
-		return api.GitStatus{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("repository %s: %v", spec.URL, err))
+		return api.GitStatus{}, err
 	}
 	spec.HostKey = found.HostKey
 	var stored api.GitStack
@@ -64,6 +62,27 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 	})
 	return status(c.View(), &stored), err
 }
+
+// resolve asks the repository which commit the ref is at, once it is the caller's turn.
+func resolve(ctx context.Context, c *control.Control, s *api.GitSpec, credentials []byte) (api.GitCommit, error) {
+	waiting, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	end, err := c.BeginLookup(waiting)
+	if err != nil {
+		return api.GitCommit{}, err
+	}
+	defer end()
+	asking, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	found, err := c.Repositories.Fetch(asking, api.GitFetch{URL: s.URL, Ref: s.Ref, HostKey: s.HostKey, Credentials: credentials, Guarded: guarded(c)})
+	if err != nil {
+		return found, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("repository %s: %v", s.URL, err))
+	}
+	return found, nil
+}
+
+// guarded reports whether a caller is kept from the addresses that only the leader itself reaches.
+func guarded(c *control.Control) bool { return !c.Grant().Everything() }
 
 func mayFollow(v *store.View, stack string) error {
 	if _, is := v.StackPreviews.One(store.ByName, stack); is {
