@@ -65,11 +65,11 @@ func (c *Control) SecretData(name, stack string) ([]byte, error) {
 	return data, nil
 }
 
-// StacksKnown returns an error unless all nodes can read what a request would store.
+// StacksKnown returns an error unless all managers can read what a request would store.
 func StacksKnown(v *store.View, what string) error {
-	if n := Without(v, api.FeatureStacks); n != nil {
+	if n := ManagerWithout(v, api.FeatureStacks); n != nil {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"node %s runs an older version of shoal, which knows no %s: upgrade it first, or remove it if it is gone: shoal node rm %[1]s", NodeName(v, n.ID), what))
+			"manager %s runs an older version of shoal, which knows no %s: upgrade it first, or demote it", NodeName(v, n.ID), what))
 	}
 	return nil
 }

@@ -372,7 +372,13 @@ func TestConcurrentRequestsAreBounded(t *testing.T) {
 
 func TestOlderManager(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.Put(&api.Node{Meta: api.Meta{ID: "old"}, Features: []api.Feature{"packs"}})
+		old := &api.Node{Meta: api.Meta{ID: "old"}, Features: []api.Feature{"packs"}}
+		w.Put(old)
+		w.follow(w.Control) // a worker does not count
+		old, _ = w.View().Nodes.Get("old")
+		old = api.Clone(old)
+		old.Spec.Role = swarm.NodeRoleManager
+		w.Put(old)
 		_, err := gitapi.Follow(t.Context(), w.Control, shop)
 		controltest.WantError(t, err, errdefs.IsFailedPrecondition, "older version")
 	})

@@ -95,8 +95,8 @@ func mayBecomePreview(v *store.View, of, stack string) error {
 	refuse := func(format string, args ...any) error {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(format, args...))
 	}
-	if n := control.ManagerWithout(v, api.FeatureStacks); n != nil {
-		return refuse("manager %s runs an older version of shoal, which knows no previews: upgrade it first, or demote it", control.NodeName(v, n.ID))
+	if err := control.StacksKnown(v, "previews"); err != nil {
+		return err
 	}
 	if p, ok := v.StackPreviews.One(store.ByName, of); ok {
 		return refuse("stack %s is a preview itself: name the real one, %s", of, p.Of)
