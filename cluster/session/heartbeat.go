@@ -76,7 +76,7 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		status.State, status.Message = swarm.NodeStateDown, h.EngineError
 	}
 	p.recordHeartbeat(nodeID, r)
-	changed := false
+	changed, holder := false, ""
 	err := p.store.Update(ctx, func(tx *store.Tx) error {
 		n, ok := tx.Nodes.Get(nodeID)
 		if !ok {
@@ -92,7 +92,9 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		next.Addr, next.DataPath, next.Networkless = h.Addr, h.DataPath, h.Networkless
 		next.Ranges, next.Features = h.Ranges, h.Features
 		next.HostAddrs, next.HeldAddrs = h.HostAddrs, h.HeldAddrs
-		next.SetWireGuard(h.WireGuard, time.Now())
+		if holder = keyHolder(&tx.View, n, h.WireGuard); holder == "" {
+			next.SetWireGuard(h.WireGuard, time.Now())
+		}
 		if c := tx.Cluster(); c != nil && n.Underlay.Addr.IsValid() {
 			next.Underlay.Endpoints = c.Underlay.UsableEndpoints(h.Endpoints)
 		}
@@ -105,10 +107,28 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		return fmt.Errorf("note that node %s is %s: %w", nodeID, status.State, err)
 	}
 	p.recordHeartbeat(nodeID, r) // no frame of the node was read during the write
+	if holder != "" {
+		p.log.Warn("a node reports the WireGuard key of another as its own; it keeps those that it had", zap.String("node", nodeID), zap.String("other", holder))
+	}
 	if changed {
 		p.log.Info("node reported", zap.String("node", nodeID), zap.String("state", string(status.State)), zap.String("message", status.Message))
 	}
 	return nil
+}
+
+// keyHolder returns another node of the WireGuard network that has one of the keys that n reports, and whose packets
+// would not arrive any more; "" if there is none.
+func keyHolder(v *store.View, n *api.Node, reported api.WireGuard) string {
+	if !n.Underlay.Addr.IsValid() || reported == n.WireGuard {
+		return ""
+	}
+	keys := reported.All()
+	for o := range v.Nodes.All() {
+		if o.ID != n.ID && slices.ContainsFunc(o.WireGuard.All(), func(k string) bool { return slices.Contains(keys, k) }) {
+			return o.ID
+		}
+	}
+	return ""
 }
 
 func host(addr string) string {
@@ -197,6 +217,7 @@ func (p *heartbeatMonitor) evaluate() evaluation {
 		}
 		s.lost, s.sure = p.hosts.Lost(id)
 		s.stall = p.hosts.Link(id).Stall(sessionLosses)
+		s.transient = transient(n)
 		p.signs[id] = s
 		if s.grace > 0 && s.lost.IsZero() && s.last.Before(p.arrived) {
 			s.last = p.arrived // as long as others come, it may be waiting for its turn
@@ -259,6 +280,8 @@ type lastHeartbeat struct {
 	grace   time.Duration
 	stall   time.Duration // how much longer its link may delay a heartbeat
 	checked bool          // it is metered, and gossip was asked to probe it
+	// transient is set if the node is expected to vanish, also with many others.
+	transient bool
 }
 
 // maxMissedBeats is how many heartbeats may be missing before a node is DOWN if
@@ -318,18 +341,16 @@ type evaluation struct {
 // the others still have time left. So nodes that are late with a heartbeat count too,
 // and so do the fallen, which were declared DOWN recently.
 func evaluateNodes(signs map[string]lastHeartbeat, fallen int, period time.Duration, now time.Time) evaluation {
-	j := evaluation{next: MaxMissedPeriods * period, silent: fallen, nodes: fallen + len(signs)}
+	j := evaluation{next: MaxMissedPeriods * period}
+	j.silent, j.nodes = countSilent(signs, fallen, period, now)
 	slightly := fallen
 	for _, s := range signs {
-		if s.isLate(period, late, now) {
-			j.silent++
-		}
 		if s.isLate(period, slightlyLate, now) {
 			slightly++
 		}
 	}
 	by := time.Duration(slightlyLate)
-	if likelyPartition(slightly, j.nodes) {
+	if likelyPartition(slightly, fallen+len(signs)) {
 		by = late
 	}
 	for id, s := range signs {
@@ -360,7 +381,9 @@ func (p *heartbeatMonitor) down(ctx context.Context, nodeID string) error {
 		return nil
 	}
 	delete(p.signs, nodeID)
-	p.recentlyDown[nodeID] = time.Now().Add(MaxMissedPeriods * period)
+	if !s.transient {
+		p.recentlyDown[nodeID] = time.Now().Add(MaxMissedPeriods * period)
+	}
 	p.mu.Unlock()
 	message := "no heartbeat since " + s.last.UTC().Format(time.DateTime) + " UTC"
 	changed := false

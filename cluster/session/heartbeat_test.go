@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -642,5 +643,89 @@ func TestALeaderThatIsSlow(t *testing.T) {
 		}
 		w.after(14 * time.Second)
 		w.after(2*time.Second, fmt.Sprint("w", nodes))
+	})
+}
+
+// TestAPoolIsReclaimed: six workers with shoal.remove-after fail at once.
+func TestAPoolIsReclaimed(t *testing.T) {
+	pool := []string{"w1", "w2", "w3", "w4", "w5", "w6"}
+	for name, tt := range map[string]struct {
+		stay, die []string // other workers
+		want      []string
+	}{
+		"another node is heard":     {stay: []string{"w7"}, want: pool},
+		"with two others":           {stay: []string{"w7"}, die: []string{"w8", "w9"}, want: slices.Concat(pool, []string{"w8", "w9"})},
+		"with too many others":      {stay: []string{"w7"}, die: []string{"w8", "w9", "w10"}},
+		"the leader hears no other": {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := watch(t, len(pool)+len(tt.stay)+len(tt.die))
+				for _, id := range pool {
+					w.change(id, func(n *api.Node) { n.Spec.Labels = map[string]string{api.RemoveAfterLabel: "1h"} })
+				}
+				for _, id := range append(tt.stay, "m0") {
+					w.beating(id, 0)
+				}
+				var stops []func()
+				for i, id := range slices.Concat(pool, tt.die) {
+					stops = append(stops, w.beating(id, time.Duration(i)*47*time.Millisecond))
+				}
+				w.after(10 * time.Second)
+				for _, stop := range stops {
+					stop()
+				}
+				time.Sleep(5 * time.Second)
+				if got := w.partitioned(); got != (tt.want == nil) {
+					t.Errorf("partitioned: %v", got)
+				}
+				w.after(time.Minute, tt.want...)
+				if len(tt.stay) == 0 {
+					w.put("new", swarm.NodeStateReady)
+					w.beating("new", 0)
+					w.after(2*time.Second, pool...)
+				}
+			})
+		})
+	}
+}
+
+func (w *ward) change(id string, change func(*api.Node)) {
+	w.t.Helper()
+	err := w.store.Update(w.t.Context(), func(tx *store.Tx) error {
+		n, _ := tx.Nodes.Get(id)
+		n = api.Clone(n)
+		change(n)
+		return tx.Put(n)
+	})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func TestHelloWithTheKeyOfAnotherNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := watch(t, 2)
+		for i, id := range []string{"w1", "w2"} {
+			w.change(id, func(n *api.Node) { n.Underlay.Addr = netip.AddrFrom4([4]byte{198, 19, 0, byte(i + 2)}) })
+		}
+		own, others := api.WireGuard{Key: "a"}, api.WireGuard{Key: "b", Next: "c"}
+		for _, step := range []struct {
+			id         string
+			says, want api.WireGuard
+		}{
+			{"w1", own, own},
+			{"w2", others, others},
+			{"w1", api.WireGuard{Key: "b"}, own},
+			{"w1", api.WireGuard{Key: "a", Last: "c"}, own},
+			{"w2", api.WireGuard{Key: "c", Last: "b"}, api.WireGuard{Key: "c", Last: "b"}},
+		} {
+			if err := w.hello(t.Context(), step.id, usual, &Hello{WireGuard: step.says}); err != nil {
+				t.Fatal(err)
+			}
+			if n, _ := w.store.View().Nodes.Get(step.id); n.WireGuard != step.want {
+				t.Errorf("%s says %+v, and has %+v", step.id, step.says, n.WireGuard)
+			}
+		}
 	})
 }
