@@ -62,7 +62,8 @@ func (n *Network) replace(v View) {
 func (n *Network) introduce(nodeID, key string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if p, ok := n.view.Peer(nodeID); ok && !slices.Contains(p.Keys, key) && n.introduced[nodeID] != key {
+	named := slices.ContainsFunc(n.view.Peers, func(p api.UnderlayPeer) bool { return slices.Contains(p.Keys, key) }) // maybe as another's
+	if _, ok := n.view.Peer(nodeID); ok && !named && n.introduced[nodeID] != key {
 		n.introduced[nodeID] = key
 		n.changed.Notify()
 	}

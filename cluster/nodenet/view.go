@@ -125,7 +125,7 @@ type Contact struct {
 // compile returns the device's configuration. introduced has keys that nodes have shown over TLS, by node ID.
 func compile(v View, private wgtypes.Key, contacts []Contact, introduced map[string]string) underlay.Config {
 	c := underlay.Config{Private: private, Addr: netip.PrefixFrom(v.Addr, v.Pool.Bits()), Port: v.Port, Metered: v.Metered}
-	// Any node may report any key as its own. Only one can have it: a manager before a worker.
+	// Two nodes may show the same key before the leader names it. Only one can have it: a manager before a worker.
 	peers := slices.Clone(v.Peers)
 	slices.SortFunc(peers, func(a, b api.UnderlayPeer) int {
 		return cmp.Or(first(a.Manager)-first(b.Manager), a.Addr.Compare(b.Addr))
@@ -134,7 +134,8 @@ func compile(v View, private wgtypes.Key, contacts []Contact, introduced map[str
 	for _, p := range peers {
 		out := underlay.Peer{Addr: p.Addr, Relay: p.Relay, Metered: p.Metered}
 		for _, text := range append([]string{introduced[p.NodeID]}, p.Keys...) {
-			if key, err := wgtypes.ParseKey(text); err == nil && !taken[key] {
+			// Keys are compared as text, so another spelling could be that of another node's.
+			if key, err := wgtypes.ParseKey(text); err == nil && key.String() == text && !taken[key] {
 				taken[key], out.Keys = true, append(out.Keys, key)
 			}
 		}

@@ -93,3 +93,26 @@ func TestIntroducedKeysEnd(t *testing.T) {
 		t.Errorf("introduced: %v", n.introduced)
 	}
 }
+
+// TestNoNodeTakesAnothersKey: w1 has the lower address, and so comes first.
+func TestNoNodeTakesAnothersKey(t *testing.T) {
+	key := wgtypes.Key{2}
+	for _, text := range []string{key.String(), key.String() + "\n"} { // both decode to it
+		n := New(Config{Log: zap.NewNop()})
+		n.offer(view(0, 1, peer("w1", 1, 1), peer("w2", 2, 2)), true)
+		n.introduce("w1", text)
+		if got := compile(n.view, wgtypes.Key{}, nil, n.introduced).Peers; len(got) != 2 || got[1].Keys[0] != key {
+			t.Errorf("after w1 has shown %q: %v", text, got)
+		}
+	}
+}
+
+func TestEndpointsAreOutsideAndSmall(t *testing.T) {
+	var said []netip.AddrPort
+	for _, text := range []string{"[::ffff:198.19.0.1]:2377", "[2001:db8::1%any-text]:2377", "[::ffff:203.0.113.1]:2377", "203.0.113.1:2377"} {
+		said = append(said, netip.MustParseAddrPort(text))
+	}
+	if got := fmt.Sprint(view(0, 0).UsableEndpoints(said)); got != "[[2001:db8::1]:2377 203.0.113.1:2377]" {
+		t.Error(got)
+	}
+}

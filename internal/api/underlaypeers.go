@@ -51,6 +51,7 @@ func (w WireGuard) All() []string {
 // UsableEndpoints returns those of a node's outer addresses that other nodes may be told to connect to.
 func (u Underlay) UsableEndpoints(all []netip.AddrPort) (out []netip.AddrPort) {
 	for _, e := range all {
+		e = netip.AddrPortFrom(e.Addr().Unmap().WithZone(""), e.Port()) // no pool contains ::ffff:a.b.c.d, and a zone is any text
 		if e.Port() != 0 && e.Addr().IsGlobalUnicast() && !u.Pool.Contains(e.Addr()) && !slices.Contains(out, e) && len(out) < MaxEndpoints {
 			out = append(out, e)
 		}
