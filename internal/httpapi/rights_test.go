@@ -73,7 +73,9 @@ func newWorld(t testing.TB) *world {
 			return &api.Volume{Meta: api.Meta{ID: stack}, Name: stack, Labels: map[string]string{api.StackLabel: stack}}
 		}
 		receiver := &api.Receiver{Meta: api.Meta{ID: "ops"}, ReceiverSpec: api.ReceiverSpec{Name: "ops", Type: api.ReceiverWebhook, URL: "http://127.0.0.1:9"}}
-		err := tx.Put(receiver)
+		cl := api.Clone(tx.Cluster())
+		cl.ExtraTokens = []api.JoinToken{{ID: "spot", Role: swarm.NodeRoleWorker}}
+		err := errors.Join(tx.Put(receiver), tx.Put(cl))
 		for _, stack := range []string{"shop", "blog"} {
 			err = errors.Join(err, tx.Put(volume(stack)),
 				tx.Put(&api.GitStack{Meta: api.Meta{ID: stack}, GitSpec: api.GitSpec{Stack: stack}}),
@@ -184,7 +186,7 @@ func ask(w *world, r *route, stack string) (path, body string) {
 		}
 	}
 	name := stack
-	if others := map[string]string{"nodes": "n1", "tokens": "a", "roles": "own", "receivers": "ops"}; others[kind] != "" {
+	if others := map[string]string{"nodes": "n1", "tokens": "a", "roles": "own", "receivers": "ops", "join-tokens": "spot"}; others[kind] != "" {
 		name = others[kind]
 	}
 	path = strings.NewReplacer("{id}", name, "{name}", name, "{ref}", name, "{host}", "docker.io", "{stack}", name, "{name...}", "busybox/json", "{rest...}", "images/busybox/push").Replace(path)
