@@ -80,7 +80,24 @@ func TestUpgrade(t *testing.T) {
 		f.check(t)
 	}
 	t.Run("gets IPv6", func(t *testing.T) { u.getsIPv6(t, bed.Client()) })
+	t.Run("older worker joins", func(t *testing.T) { u.olderWorkerJoins(t, before, worker) })
 	u.sameOnDisk(t) // stops the daemons
+}
+
+// olderWorkerJoins has the last release join with an additional token. Beside it, the cluster cannot move to a
+// WireGuard network.
+func (u *upgrade) olderWorkerJoins(t *testing.T, before string, h *testbed.Host) {
+	m := u.managers[0]
+	u.restart(t, before, h)
+	testbed.Must(t, h.Shoal("swarm", "leave"))
+	testbed.Must(t, m.Shoal("node", "rm", "--force", h.Name))
+	token := strings.TrimSpace(testbed.Must(t, m.Shoal("swarm", "join-token", "-q", "worker", "--ttl", "1h", "--label", "pool=spot")))
+	testbed.Must(t, h.Shoal("swarm", "join", "--token", token, m.IP.String()+":2377"))
+	u.ready(t)
+	if got := strings.TrimSpace(testbed.Must(t, m.Shoal("node", "ls", "--filter", "node.label=pool=spot", "--format", "{{.Hostname}}"))); got != h.Name {
+		t.Errorf("nodes with the token's label: %q, want %s", got, h.Name)
+	}
+	refused(t, m.Shoal("swarm", "update", "--wireguard"), "node "+h.Name+" cannot move to a WireGuard network: its shoal is too old")
 }
 
 // getsIPv6 gives published ports IPv6 while tasks without it go on beside the new ones.
