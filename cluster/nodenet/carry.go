@@ -76,7 +76,7 @@ func (o *Outside) keepCarrying(ctx context.Context, relay netip.Addr) {
 			}
 		}
 		o.log.Debug("no TCP connection to a relay; retrying", zap.Stringer("relay", relay), zap.Error(err))
-		if o.Offline() && !o.View().Metered { // this may be its only way back
+		if o.Offline() { // this may be its only way back
 			pause = min(pause, maxRestart)
 		}
 		if !notify.Sleep(ctx, jitter(pause)) {

@@ -18,7 +18,7 @@ func TestRedialInALongOutage(t *testing.T) {
 		longest         time.Duration
 	}{
 		"cut off":                {longest: 5 * time.Second},
-		"cut off, and metered":   {metered: true, longest: time.Minute},
+		"cut off, and metered":   {metered: true, longest: 5 * time.Second},
 		"another relay is there": {online: true, longest: time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
