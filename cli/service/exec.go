@@ -78,6 +78,7 @@ func (x *execution) run(ctx context.Context, task string) error {
 	body, to := io.Pipe()
 	x.to = to
 	defer to.Close()
+	defer context.AfterFunc(ctx, func() { _ = to.Close() })()              // a request does not end while its body is being read
 	go func() { _ = api.WriteFrameJSON(x, api.FrameOptions, x.options) }() // blocks until send reads the pipe
 	response, err := x.Send(ctx, http.MethodPost, "/shoal/tasks/"+url.PathEscape(task)+"/exec", "", body)
 	if err != nil {
