@@ -38,7 +38,7 @@ func moveToWireGuard(ctx context.Context, cli *command.CLI, f flags.Set) error {
 		return err
 	}
 	if !f.Bool("wireguard") {
-		return errors.New("--wireguard=false: a swarm cannot leave its WireGuard network: create a new one")
+		return errors.New("--wireguard=false: a WireGuard network cannot be turned off; a swarm has one only if it has asked for it")
 	}
 	var asked api.Underlay // defaults must not contradict the network of an earlier call
 	if f.Changed("wireguard-pool") {

@@ -107,7 +107,7 @@ func meteredAsManager(s swarm.NodeSpec) bool {
 }
 
 func meteredManager(what string) error {
-	return control.Invalid("label %s=true of %s: a manager cannot be metered, as managers exchange heartbeats many times a second; use a worker, or leave the label out", api.MeteredLabel, what)
+	return control.Invalid("label %s=true of %s: a manager cannot be metered, as managers exchange heartbeats many times a second; leave the label out, or remove it first: shoal node update --label-rm %[1]s NODE", api.MeteredLabel, what)
 }
 
 // checkDemote rejects a demotion that would leave no manager or no quorum. The

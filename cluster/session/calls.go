@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errhttp"
 
 	"shoal/internal/api"
@@ -99,7 +100,7 @@ func (p *pending) await(ctx context.Context, f leaderFrame) (*answer, error) {
 	}
 	select {
 	case <-ctx.Done():
-		return nil, fmt.Errorf("node %s did not answer: %w", p.conn.nodeID, ctx.Err())
+		return nil, &remoteError{fmt.Sprintf("node %s did not answer in time", p.conn.nodeID), errors.Join(ctx.Err(), errdefs.ErrUnavailable)}
 	case a := <-p.answer:
 		if a == nil {
 			return nil, p.conn.lost()

@@ -410,7 +410,7 @@ func (s *Server) call(ctx context.Context, nodeID, method string, args any, inpu
 }
 
 func notConnected(nodeID string) error {
-	return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("node %s is not connected: 'shoal doctor' on the node says why", nodeID))
+	return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("node %s is not connected: try again; if it stays so, 'shoal doctor' on the node says why", nodeID))
 }
 
 // Connected returns the nodes that have a session.

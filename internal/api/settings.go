@@ -96,6 +96,9 @@ func ReadSettings(labels map[string]string) (Settings, error) {
 		if slices.Contains(volumeLabels(), label) {
 			return s, fmt.Errorf("label %q is a setting of a volume: put it under the volume's labels, or in volume-label of --mount", label)
 		}
+		if slices.Contains(NodeSettingLabels(), label) {
+			return s, fmt.Errorf("label %q is a setting of a node: shoal node update --label-add %s=VALUE NODE", label, label)
+		}
 		if near := nearest.Word(label, names); near != "" && label != SettingPrefix {
 			return s, fmt.Errorf("label %q: no such setting; did you mean %s?", label, near)
 		}

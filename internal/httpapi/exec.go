@@ -6,8 +6,11 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"shoal/internal/access"
 	"shoal/internal/api"
@@ -66,7 +69,9 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	node, err := s.execs.TaskExec(ctx, t.NodeID, t.ID, opts)
-	if err != nil {
+	if errdefs.IsUnavailable(err) {
+		return unavailable(strings.ReplaceAll(plain(err.Error()), t.NodeID, control.NodeName(r.control.Store.View(), t.NodeID)))
+	} else if err != nil {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _ = node.Close() })() // interrupts a blocked read
