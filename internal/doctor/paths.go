@@ -19,7 +19,7 @@ type Underlay struct {
 	Manager bool        // this node is one
 	Ranges  []api.Range // that this host uses for something else
 	Peers   []UnderlayPeer
-	// Outer has the attempts to reach relays outside the network. There are none if some path works.
+	// Outer has the attempts to reach relays outside the network. There are none if all managers are reached.
 	Outer []Outer
 }
 
@@ -78,9 +78,24 @@ func (u *Underlay) pathTo(addr netip.Addr) api.Path {
 	return api.Path{To: addr, Kind: api.PathNone}
 }
 
-// isCutOff reports whether no other node is reached, and this node is the likely cause.
+// isCutOff reports whether this node or its site is the likely cause of missing paths: it must not blame the others.
 func (u *Underlay) isCutOff() bool {
-	return u != nil && (u.Error != "" || !slices.ContainsFunc(u.Status.Paths, Works) && (len(u.Outer) > 0 || len(u.Peers) > 1))
+	switch {
+	case u == nil:
+		return false
+	case u.Error != "" || slices.ContainsFunc(u.Outer, Outer.refused):
+		return true
+	case !slices.ContainsFunc(u.Status.Paths, Works):
+		return len(u.Outer) > 0 || len(u.Peers) > 1
+	}
+	return !u.Manager && len(u.Outer) > 0 && len(u.names(func(o UnderlayPeer, p api.Path) bool { return o.Manager && Works(p) })) == 0
+}
+
+func (o Outer) refused() bool { return strings.Contains(o.Error, refusedAsRemoved) }
+
+// MissesManager reports whether some manager has no path, or no node has.
+func (u *Underlay) MissesManager() bool {
+	return !slices.ContainsFunc(u.Status.Paths, Works) || len(u.names(func(o UnderlayPeer, p api.Path) bool { return o.Manager && !Works(p) })) > 0
 }
 
 // names returns the peers whose path passes a test.
@@ -147,8 +162,12 @@ func (f *findings) path(u *Underlay, p UnderlayPeer) {
 	text := path.Describe(cmp.Or(relay, path.Via.String())) + Quality(path)
 	switch {
 	case !Works(path):
+		remove := fmt.Sprintf(`"shoal node rm --force %s"`, p.Name)
+		if p.Manager {
+			remove = fmt.Sprintf(`"shoal node demote %s" and %s`, p.Name, remove)
+		}
 		f.fail(CheckPaths, p.Name, "no path answers, neither direct nor through a relay",
-			fmt.Sprintf(`see that the host is up, and run "shoal doctor" there; if it is gone for good: "shoal node rm --force %s" on a manager`, p.Name))
+			`see that the host is up, and run "shoal doctor" there; if it is gone for good: `+remove+" on a manager")
 	case path.Loss >= highLoss:
 		f.warn(CheckPaths, p.Name, text+": connections to it are slow",
 			`see in "shoal node ls --paths" on a manager which node has loss on all its paths, and look at its link: weak radio, or a full uplink`)
@@ -217,9 +236,13 @@ func (f *findings) relays(self string, u *Underlay) {
 	}
 }
 
-// cutOff reports a node without any path, by what it finds at the managers' addresses outside.
+// cutOff reports a node without a path to the managers, by what it finds at the managers' addresses outside.
 func (f *findings) cutOff(self string, u *Underlay) {
-	const none, setClock = "reaches no other node", `set the clock here (chrony, systemd-timesyncd), and compare "date" with a manager's`
+	const setClock = `set the clock here (chrony, systemd-timesyncd), and compare "date" with a manager's`
+	none := "reaches no other node"
+	if slices.ContainsFunc(u.Status.Paths, Works) {
+		none = "reaches no manager"
+	}
 	var o Outer
 	some := func(test func(Outer) bool) bool {
 		i := slices.IndexFunc(u.Outer, test)
@@ -229,7 +252,7 @@ func (f *findings) cutOff(self string, u *Underlay) {
 		return i >= 0
 	}
 	switch {
-	case some(func(o Outer) bool { return strings.Contains(o.Error, refusedAsRemoved) }):
+	case some(Outer.refused):
 		f.wasRemoved(self, o.Name)
 	case some(func(o Outer) bool { return o.OutOfDate }):
 		f.fail(CheckPaths, self, fmt.Sprintf("%s: by this node's clock, the certificate of %s is not valid yet, or any more", none, o.Name), setClock)

@@ -107,6 +107,21 @@ func TestPaths(t *testing.T) {
 			[]string{"fail n3: no path answers"},
 			"node rm --force n3",
 		},
+		"removed, which one manager has not heard yet": {
+			func(_ *Member, u *Underlay) {
+				u.Status.Paths[1].Kind, u.Outer = api.PathNone, []Outer{{Name: "n3", Error: refusedAsRemoved}}
+			},
+			[]string{"fail n1: "},
+			"swarm leave",
+		},
+		"a site without managers": {
+			func(_ *Member, u *Underlay) {
+				u.Manager, u.Peers[0].Manager = false, false
+				u.Status.Paths[1].Kind, u.Outer = api.PathNone, []Outer{{Name: "n3", Addr: "203.0.113.3:2377", Error: "no answer"}}
+			},
+			[]string{"fail n1: reaches no manager, and not n3 at"},
+			"see that this host is online",
+		},
 		"a firewall inside": {
 			func(m *Member, _ *Underlay) { m.Peers[0].Outbound.Tun = silent },
 			[]string{"fail n1 -> n2: UDP 198.19.0.2:4789"},

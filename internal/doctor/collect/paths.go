@@ -49,7 +49,7 @@ func (n *Node) underlayFacts(ctx context.Context, s *api.NodeState) *doctor.Unde
 	var err error
 	if u.Status, err = n.Paths(measuring, true); err != nil {
 		u.Error = err.Error()
-	} else if !slices.ContainsFunc(u.Status.Paths, doctor.Works) {
+	} else if u.MissesManager() {
 		u.Outer = n.tryOutside(ctx, s, view.Peers)
 	}
 	return u
