@@ -46,6 +46,9 @@ func Commands() []command.Spec {
 }
 
 func runList(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
+	if in.Filters().Contains("path") && !in.Bool("paths") {
+		return errors.New("the filter 'path' needs --paths")
+	}
 	if in.Bool("paths") {
 		return runPaths(ctx, cli, in)
 	}

@@ -37,7 +37,7 @@ func NewUnderlay(asked *api.Underlay) (api.Underlay, error) {
 	case !u.Pool.Addr().Is4() || u.Pool.Bits() < minUnderlayBits || u.Pool.Bits() > maxUnderlayBits:
 		return u, control.Invalid("--wireguard-pool %s: must be an IPv4 subnet from /%d to /%d", u.Pool, minUnderlayBits, maxUnderlayBits)
 	case networkapi.ReservedReason(u.Pool) != "":
-		return u, control.Invalid("--wireguard-pool %s: %s", u.Pool, networkapi.ReservedReason(u.Pool))
+		return u, control.Invalid("--wireguard-pool %s: these addresses have a special use: choose private ones that no node and no network has, or leave the option out", u.Pool)
 	}
 	return u, nil
 }

@@ -26,10 +26,10 @@ type anywhere struct {
 	sites map[*testbed.Host]*testbed.Site
 }
 
-const (
-	public   testbed.NAT = "" // a host without a router
-	echoPort             = 7007
-)
+// public is a host without a router.
+const public testbed.NAT = ""
+
+const echoPort = 7007
 
 // newAnywhere creates a cluster on a public host, and one more host for each NAT,
 // in a site of its own. These have not joined yet.
