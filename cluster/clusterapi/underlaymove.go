@@ -15,7 +15,6 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
-	"shoal/service"
 )
 
 // An existing cluster moves to a WireGuard network in three steps, which are all in the store:
@@ -73,9 +72,11 @@ func checkMove(v *store.View, u api.Underlay) error {
 	if err := checkUnderlay(u, cl.Pools(), cl.DataPathPort); err != nil {
 		return err
 	}
-	for _, taken := range service.TakenSubnets(v) {
-		if taken.Prefix.Overlaps(u.Pool) {
-			return control.Invalid("--wireguard-pool %s overlaps %s of %s: choose another one", u.Pool, taken.Prefix, taken.Owner)
+	for n := range v.Networks.All() {
+		for _, s := range n.Subnets {
+			if s.Prefix.Overlaps(u.Pool) {
+				return control.Invalid("--wireguard-pool %s overlaps %s of network %s: choose another one", u.Pool, s.Prefix, n.Spec.Name)
+			}
 		}
 	}
 	for n := range v.Nodes.All() {
