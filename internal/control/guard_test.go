@@ -11,16 +11,17 @@ import (
 // rights. Only what managers do by themselves writes to the store.
 func TestRequestsAreGuarded(t *testing.T) {
 	managers := map[string]string{
-		"cluster/clusterapi/rotation.go":    "the next step of a new root",
-		"network/networkapi/guests.go":      "a container that could not be attached",
-		"network/networkapi/restoreipv6.go": "what a leader with an earlier release has dropped",
-		"service/admission/verdicts.go":     "facts that nothing needs any more",
-		"service/fileapi/filegc.go":         "data that nothing needs any more",
-		"service/fileapi/files.go":          "chunks, which nobody sees before their secret exists",
-		"service/serviceapi/check.go":       "a cluster that exists only for a check",
-		"service/serviceapi/follow.go":      "why a service cannot follow its image",
-		"service/serviceapi/run.go":         "the start, lease and end of a command that was allowed",
-		"internal/alert/watch.go":           "the messages of receivers",
+		"cluster/clusterapi/rotation.go":     "the next step of a new root",
+		"cluster/clusterapi/underlaymove.go": "the next step of a move to WireGuard that was allowed",
+		"network/networkapi/guests.go":       "a container that could not be attached",
+		"network/networkapi/restoreipv6.go":  "what a leader with an earlier release has dropped",
+		"service/admission/verdicts.go":      "facts that nothing needs any more",
+		"service/fileapi/filegc.go":          "data that nothing needs any more",
+		"service/fileapi/files.go":           "chunks, which nobody sees before their secret exists",
+		"service/serviceapi/check.go":        "a cluster that exists only for a check",
+		"service/serviceapi/follow.go":       "why a service cannot follow its image",
+		"service/serviceapi/run.go":          "the start, lease and end of a command that was allowed",
+		"internal/alert/watch.go":            "the messages of receivers",
 	}
 	found := 0
 	for _, dir := range []string{"cluster/clusterapi", "network/networkapi", "service/admission", "service/fileapi", "service/serviceapi", "service/volumeapi", "internal/alert", "lb/routeapi", "internal/httpapi"} {
