@@ -54,7 +54,7 @@ func TestUsage(t *testing.T) {
 	if h := past["new"]; len(past) != 1 || len(h.Services) != 1 || h.Services[0].ID != "web" || len(h.Services[0].CPU) != 2 || !slices.Equal(h.Gaps, []int{1}) {
 		t.Errorf("the history is %+v, want one of the new node only", past)
 	}
-	if f := got["gone"]; f.Usage != nil || !strings.HasPrefix(f.Error, "not connected: 'shoal doctor'") {
+	if f := got["gone"]; f.Usage != nil || !strings.HasPrefix(f.Error, "not connected: try again; if it stays so, 'shoal doctor'") {
 		t.Errorf("a node without a session has %+v", f)
 	}
 }
