@@ -28,6 +28,7 @@ type engine struct {
 	mu      sync.Mutex
 	users   map[string][]task.VolumeUser
 	stopped map[string]bool // volumes that a stopped container has
+	leaving int             // so many removals of a volume fail, as its container is being removed
 	calls   int
 	failAt  int // the call from which on all fail; 0 for none
 }
@@ -68,7 +69,7 @@ func (e *engine) RemoveVolume(_ context.Context, name string) error {
 	if err := e.call(); err != nil {
 		return err
 	}
-	if e.stopped[name] {
+	if e.leaving--; e.stopped[name] || e.leaving >= 0 {
 		return errdefs.ErrConflict
 	}
 	return os.RemoveAll(filepath.Join(e.dir, name))

@@ -11,8 +11,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"shoal/internal/api"
 	"shoal/internal/atomicfile"
+	"shoal/internal/notify"
 	"shoal/task/volume/mirror"
 )
 
@@ -199,6 +202,8 @@ func (a *Agent) adopt(ctx context.Context, own, to local, version string) (*mirr
 	return mirror.Adopt(ctx, to.Dir, version)
 }
 
+const removeTries, removePause = 10, 200 * time.Millisecond
+
 // delete deletes the data of a volume.
 func (a *Agent) delete(ctx context.Context, name string) error {
 	own, ok, err := a.find(ctx, name)
@@ -214,6 +219,12 @@ func (a *Agent) delete(ctx context.Context, name string) error {
 	} {
 		if err := step(); err != nil {
 			return fmt.Errorf("delete volume %s: %w", name, err)
+		}
+	}
+	// The container of a task that has just ended has the volume until the engine has removed it.
+	for range removeTries {
+		if !errdefs.IsConflict(a.Engine.RemoveVolume(ctx, name)) || !notify.Sleep(ctx, removePause) {
+			break
 		}
 	}
 	a.removeEmpty(ctx, name)

@@ -182,6 +182,17 @@ func TestExecutor(t *testing.T) {
 	}
 }
 
+func TestDeleteWaitsForTheRemovalOfAContainer(t *testing.T) {
+	a, e := newAgent(t)
+	e.put("a", "old")
+	e.leaving = 2
+	_, err := run(t, a, api.VolumeJob{Kind: api.JobDelete}, "a")
+	must(t, err)
+	if _, ok, err := a.find(t.Context(), "a"); ok || err != nil {
+		t.Errorf("the empty volume is left: %v", err)
+	}
+}
+
 // TestTransferYields: a job does not wait for a transfer from a node that was lost.
 func TestTransferYields(t *testing.T) {
 	a, e := newAgent(t)
