@@ -70,7 +70,7 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 	defer cancel()
 	node, err := s.execs.TaskExec(ctx, t.NodeID, t.ID, opts)
 	if errdefs.IsUnavailable(err) {
-		return unavailable(strings.ReplaceAll(plain(err.Error()), t.NodeID, control.NodeName(r.control.Store.View(), t.NodeID)))
+		return unavailable("%s", strings.ReplaceAll(plain(err.Error()), t.NodeID, control.NodeName(r.control.Store.View(), t.NodeID)))
 	} else if err != nil {
 		return err
 	}
