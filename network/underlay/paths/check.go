@@ -128,7 +128,7 @@ func (t *Table) askedOn(now time.Time, w *path, m message, key Key) {
 		t.ask(now, w, key)
 	}
 	if p.current != nil && p.current != w && p.current.open == 0 && now.Sub(p.current.answered) > 2*repeatAfter {
-		t.doubt(now, p.current) // the peer does
+		t.suspect(now, p.current) // the peer does
 	}
 	answer := message{id: m.id, answer: true, session: p.own}
 	if w.kind == api.PathDirect {

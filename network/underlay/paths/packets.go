@@ -155,7 +155,7 @@ func (t *Table) receive(now time.Time, packet []byte, from Endpoint, relayedHand
 		if w == nil || other == nil || other == w.peer {
 			return nil, nil
 		}
-		if w.heard(now); kind == typeForward {
+		if w.received(now); kind == typeForward {
 			setHeader(packet, typeForwarded, w.peer.Addr)
 			return packet, other
 		}
@@ -169,9 +169,9 @@ func (t *Table) receive(now time.Time, packet []byte, from Endpoint, relayedHand
 	}
 	if w != nil {
 		if packet[0] == typeData {
-			w.peer.unheard = time.Time{}
+			w.peer.unanswered = time.Time{}
 		}
-		if w.heard(now); t.crosses(now, w.peer, packet) {
+		if w.received(now); t.crosses(now, w.peer, packet) {
 			return nil, nil
 		}
 	}

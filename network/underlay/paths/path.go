@@ -35,7 +35,7 @@ type path struct {
 }
 
 const (
-	// repeatAfter is the pause between checks of a path that is in doubt.
+	// repeatAfter is the pause between checks of a path that is suspected.
 	repeatAfter = 100 * time.Millisecond
 	// maxPaths bounds the direct paths to a peer, and so the checks that it can make this node send.
 	maxPaths = 24
@@ -44,7 +44,7 @@ const (
 )
 
 // late reports whether a path has left so many checks unanswered that another one is better. At 5 % loss
-// each way, one in a thousand doubts about a path that works ends like this, and costs a short detour.
+// each way, one in a thousand suspicions of a path that works ends like this, and costs a short detour.
 func (w *path) late(now time.Time) bool {
 	return w.open >= 3 && now.Sub(w.since) >= 3*repeatAfter+2*w.rtt
 }

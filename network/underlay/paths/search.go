@@ -69,7 +69,7 @@ func (t *Table) step(now time.Time, p *peer) (pause time.Duration) {
 	if w.works(now) {
 		silence := min(now.Sub(w.answered), now.Sub(w.carried))
 		if w.open > 0 || t.kept(p) && silence >= keepalive {
-			t.doubt(now, w)
+			t.suspect(now, w)
 			pause = 0
 		}
 		if w.takesAll && now.Sub(w.large) < 2*widthEvery { // senders whose packets vanish pause ever longer
@@ -143,7 +143,7 @@ func (t *Table) round(now time.Time, p *peer) {
 		for _, r := range t.relaysFor(now, p) {
 			p.through(now, r)
 			if hop := r.hop(); hop.open == 0 && hop.answered.Before(p.lost) {
-				t.doubt(now, hop) // this node may have moved
+				t.suspect(now, hop) // this node may have moved
 			}
 		}
 		if keys, longest = p.Keys, lostPause; now.Sub(p.lost) > time.Minute {
@@ -186,9 +186,9 @@ func (t *Table) relaysFor(now time.Time, to *peer) (out []*peer) {
 	return out
 }
 
-// doubt checks a path, unless that has just been done. Tick repeats it for the current one until it answers
+// suspect checks a path, unless that has just been done. Tick repeats it for the current one until it answers
 // or is late.
-func (t *Table) doubt(now time.Time, w *path) {
+func (t *Table) suspect(now time.Time, w *path) {
 	if now.Sub(w.asked) < repeatAfter {
 		return
 	}
@@ -210,7 +210,7 @@ func (t *Table) recheck(now time.Time) {
 	t.net.Wake()
 }
 
-// use records that a packet is sent to a peer. It doubts the path if nothing has come back for a while.
+// use records that a packet is sent to a peer. It suspects the path if nothing has come back for a while.
 func (t *Table) use(now time.Time, p *peer) {
 	if now.Sub(p.used) > activeFor/2 {
 		t.active[p] = true
@@ -226,12 +226,12 @@ func (t *Table) use(now time.Time, p *peer) {
 	}
 	unanswered := now.Sub(w.waiting) > 2*repeatAfter+2*w.rtt
 	if w.open == 0 && (unanswered || !t.metered && !p.Metered && now.Sub(w.answered) > confirmEvery) {
-		t.doubt(now, w)
+		t.suspect(now, w)
 	}
 }
 
-// heard records that a packet has come in on a path.
-func (w *path) heard(now time.Time) {
+// received records that a packet has come in on a path.
+func (w *path) received(now time.Time) {
 	if !w.waiting.IsZero() {
 		w.waiting, w.carried = time.Time{}, now
 	}

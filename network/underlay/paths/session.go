@@ -28,9 +28,9 @@ type session struct {
 	own, theirs uint32
 	changed     time.Time // when key or theirs did
 
-	initiated time.Time // when a handshake began; zero once there is a session
-	tries     int
-	unheard   time.Time // since when data is sent, and nothing of WireGuard's comes back; zero if something has
+	initiated  time.Time // when a handshake began; zero once there is a session
+	tries      int
+	unanswered time.Time // since when data is sent, and nothing of WireGuard's comes back; zero if something has
 }
 
 func newSession() session { return session{own: rand.Uint32() | 1} }
@@ -94,8 +94,8 @@ func (t *Table) handshake(now time.Time, p *peer) {
 	t.net.Wake()
 }
 
-// patience returns how long a handshake may take. If both nodes begin one, the lower address goes first.
-func (t *Table) patience(p *peer) time.Duration {
+// handshakeTimeout returns how long a handshake may take. If both nodes begin one, the lower address goes first.
+func (t *Table) handshakeTimeout(p *peer) time.Duration {
 	d := (2*repeatAfter + 2*p.current.rtt) << min(p.tries, 4)
 	if p.Addr.Less(t.self.Addr()) {
 		return d * 3 / 2
@@ -108,11 +108,11 @@ func (t *Table) retryHandshake(now time.Time, p *peer) (waiting bool) {
 	if p.initiated.IsZero() || !p.current.works(now) {
 		return false
 	}
-	if now.Sub(p.initiated) >= t.patience(p) {
+	if now.Sub(p.initiated) >= t.handshakeTimeout(p) {
 		if p.tries++; p.tries%3 == 0 { // the peer refuses it, as when this node's clock was set back
 			p.own = newSession().own
 		}
-		t.doubt(now, p.current)
+		t.suspect(now, p.current)
 		t.handshake(now, p)
 	}
 	return true
@@ -132,18 +132,18 @@ func (t *Table) sending(now time.Time, p *peer, packet []byte) {
 		t.net.Wake()
 	case typeData:
 		p.initiated, p.tries = time.Time{}, 0
-		t.renewUnheard(now, p)
+		t.renewUnanswered(now, p)
 	}
 }
 
-// renewUnheard begins a handshake if checks are answered and data is not. The peer may have dropped a session
+// renewUnanswered begins a handshake if checks are answered and data is not. The peer may have dropped a session
 // that this node takes for young, as after a suspend, when its clock stood still.
-func (t *Table) renewUnheard(now time.Time, p *peer) {
+func (t *Table) renewUnanswered(now time.Time, p *peer) {
 	switch w := p.current; {
-	case p.unheard.IsZero() || now.Sub(p.used) > activeFor/2 || !w.works(now):
-		p.unheard = now
-	case now.Sub(p.unheard) > time.Second+4*w.rtt && w.answered.After(p.unheard) && w.open == 0:
-		p.unheard = now.Add(activeFor) // data may go one way only; WireGuard answers it by then
+	case p.unanswered.IsZero() || now.Sub(p.used) > activeFor/2 || !w.works(now):
+		p.unanswered = now
+	case now.Sub(p.unanswered) > time.Second+4*w.rtt && w.answered.After(p.unanswered) && w.open == 0:
+		p.unanswered = now.Add(activeFor) // data may go one way only; WireGuard answers it by then
 		t.handshake(now, p)
 	}
 }
@@ -152,5 +152,5 @@ func (t *Table) renewUnheard(now time.Time, p *peer) {
 // answered, each would refuse the other's answer.
 func (t *Table) crosses(now time.Time, p *peer, packet []byte) bool {
 	return packet[0] == typeInitiation && t.self.Addr().Less(p.Addr) && p.tries == 0 && p.current != nil &&
-		now.Sub(p.initiated) < t.patience(p)
+		now.Sub(p.initiated) < t.handshakeTimeout(p)
 }
