@@ -60,9 +60,9 @@ type Facts struct {
 	Wait bool
 }
 
-// Keyring holds a node's private keys. They are in memory and in the device, never on a
-// disk: a host that restarts gets a new one, and other nodes learn it with the news that it
-// is back.
+// Keyring holds a node's private keys. They are in memory and in the device: a host that
+// restarts gets a new one, and other nodes learn it with the news that it is back. Only a node
+// in a WireGuard network between nodes saves the key in use: see NodeKeys.Keep.
 //
 // Its methods are safe for concurrent use.
 type Keyring struct {
