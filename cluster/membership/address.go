@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/vishvananda/netlink"
 
 	"shoal/network/netkit"
 )
@@ -23,25 +24,24 @@ type local struct {
 }
 
 // systemAddresses returns the addresses at which other machines may reach this one:
-// not loopback, not link-local, and not those of container bridges.
+// not loopback, not link-local, not temporary, and not those of container bridges.
 func systemAddresses() ([]local, error) {
 	ifaces, err := net.Interfaces()
 	if err != nil {
 		return nil, fmt.Errorf("list network interfaces: %w", err)
+	}
+	addrs, err := netkit.Dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
 	}
 	var out []local
 	for _, i := range ifaces {
 		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 || forContainers(i.Name) {
 			continue
 		}
-		addrs, err := i.Addrs()
-		if err != nil {
-			return nil, fmt.Errorf("addresses of %s: %w", i.Name, err)
-		}
 		for _, a := range addrs {
-			p, err := netip.ParsePrefix(a.String())
-			if err == nil && p.Addr().IsGlobalUnicast() {
-				out = append(out, local{i.Name, p.Addr().Unmap()})
+			if ip, _ := netip.AddrFromSlice(a.IP); a.LinkIndex == i.Index && ip.IsGlobalUnicast() && !netkit.Temporary(a) {
+				out = append(out, local{i.Name, ip.Unmap()})
 			}
 		}
 	}

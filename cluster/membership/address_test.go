@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"shoal/network/netkit/nettest"
 )
 
 func TestAddresses(t *testing.T) {
@@ -62,4 +64,20 @@ func TestExplainSilence(t *testing.T) {
 	if err := explainSilence("203.0.113.7:2377", system, silence); !strings.Contains(err.Error(), "hear from itself; its address 203.0.113.7 belongs to no interface") {
 		t.Errorf("another address: %v", err)
 	}
+}
+
+// TestPrivacyAddresses: a host with IPv6 alone has one address to advertise, however many temporary ones it has.
+func TestPrivacyAddresses(t *testing.T) {
+	nettest.WithPrivacyAddress(t, netip.MustParsePrefix("2001:db8::2/64")).Must(func() error {
+		system, err := systemAddresses()
+		if err != nil {
+			return err
+		}
+		for _, advertise := range []string{"", "eth0"} {
+			if id, err := addresses("", advertise, "", system); err != nil || id.AdvertiseAddr != "[2001:db8::2]:2377" || id.DataPathAddr != "2001:db8::2" {
+				t.Errorf("advertise %q: got %s and %s, %v", advertise, id.AdvertiseAddr, id.DataPathAddr, err)
+			}
+		}
+		return nil
+	})
 }

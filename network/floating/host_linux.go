@@ -79,7 +79,7 @@ func hostAddrs() (all []hostAddr, err error) {
 // containers' gateway is on the interface of each container with IPv6: there may be many, and none needs to be looked at.
 func prefixOf(a netlink.Addr) (p netip.Prefix, ok bool) {
 	addr, ok := netip.AddrFromSlice(a.IP)
-	if addr = addr.Unmap(); !ok || !addr.IsGlobalUnicast() || addr == netkit.Gateway6 || addr.Is6() && a.Flags&unix.IFA_F_TEMPORARY != 0 {
+	if addr = addr.Unmap(); !ok || !addr.IsGlobalUnicast() || addr == netkit.Gateway6 || netkit.Temporary(a) {
 		return netip.Prefix{}, false
 	}
 	bits, _ := a.Mask.Size()

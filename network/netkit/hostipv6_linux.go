@@ -102,6 +102,12 @@ func ForwardIPv6() error {
 	return Sysctl("1", "net", "ipv6", "conf", "all", "forwarding")
 }
 
+// Temporary reports whether an address is one of IPv6's privacy addresses, which the kernel replaces within a
+// day: other nodes must not rely on it. For IPv4, the same flag marks a subnet's further addresses.
+func Temporary(a netlink.Addr) bool {
+	return a.IP.To4() == nil && a.Flags&unix.IFA_F_TEMPORARY != 0
+}
+
 // forever is the lifetime of addresses, which the kernel keeps in seconds.
 const forever = math.MaxInt32
 

@@ -67,8 +67,8 @@ func raise(addr netip.Prefix) error {
 	return netlink.LinkSetUp(link)
 }
 
-// localAddrs returns where other machines may reach a port of this one: IPv4 first, and nothing on the
-// interfaces of containers and tunnels.
+// localAddrs returns where other machines may reach a port of this one: IPv4 first, no temporary address, and
+// nothing on the interfaces of containers and tunnels.
 func localAddrs(port uint16) ([]netip.AddrPort, error) {
 	links, err := netkit.Dump(netlink.LinkList)
 	if err != nil {
@@ -87,7 +87,7 @@ func localAddrs(port uint16) ([]netip.AddrPort, error) {
 	var out []netip.AddrPort
 	for _, a := range addrs {
 		ip, _ := netip.AddrFromSlice(a.IP)
-		if outer[a.LinkIndex] && ip.IsGlobalUnicast() && a.Flags&(unix.IFA_F_DEPRECATED|unix.IFA_F_TENTATIVE) == 0 {
+		if outer[a.LinkIndex] && ip.IsGlobalUnicast() && !netkit.Temporary(a) && a.Flags&(unix.IFA_F_DEPRECATED|unix.IFA_F_TENTATIVE) == 0 {
 			out = append(out, netip.AddrPortFrom(ip.Unmap(), port))
 		}
 	}
