@@ -122,7 +122,7 @@ func fakeEngineAt(t *testing.T, version string, answer http.HandlerFunc) *Execut
 		}
 	}))
 	t.Cleanup(engine.Close)
-	e := New(Config{Host: "tcp://" + engine.Listener.Addr().String()})
+	e := New(Config{Host: "tcp://" + engine.Listener.Addr().String(), FilesDir: t.TempDir(), StateDir: t.TempDir()})
 	t.Cleanup(func() { _ = e.Close() })
 	if _, err := e.engine(t.Context()); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types"
@@ -136,7 +137,11 @@ func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
 	}
 	var errs []error
 	for _, ct := range cs {
-		if err := e.Remove(ctx, ct.ID); err != nil && !errdefs.IsNotFound(err) {
+		err := e.Remove(ctx, ct.ID)
+		if errdefs.IsConflict(err) { // the engine is still removing it for the worker, which has stopped
+			err = awaitRemoval(ctx, c, ct.ID)
+		}
+		if err != nil && !errdefs.IsNotFound(err) {
 			errs = append(errs, fmt.Errorf("remove container %s: %w", ct.ID, err))
 		}
 	}
@@ -159,4 +164,23 @@ func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
 	}
 	errs = append(errs, e.files.clear(), e.resolvers.clear())
 	return errors.Join(errs...)
+}
+
+// removalTime bounds the wait for a removal that the engine has begun.
+const removalTime = 30 * time.Second
+
+// awaitRemoval waits until the engine has removed a container.
+func awaitRemoval(ctx context.Context, c *client.Client, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, removalTime)
+	defer cancel()
+	removed, failed := c.ContainerWait(ctx, id, container.WaitConditionRemoved)
+	select {
+	case err := <-failed:
+		return translateError(err)
+	case result := <-removed:
+		if result.Error != nil {
+			return errors.New(result.Error.Message)
+		}
+		return nil
+	}
 }

@@ -60,3 +60,26 @@ func TestManagedPlugins(t *testing.T) {
 		})
 	}
 }
+
+// TestRemoveAllDuringRemoval: a node can leave while the engine is removing one of its containers.
+func TestRemoveAllDuringRemoval(t *testing.T) {
+	for result, want := range map[string]string{`{}`: "<nil>", `{"Error":{"Message":"device busy"}}`: "remove container c1: device busy"} {
+		e := fakeEngineAt(t, "1.41", func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case strings.HasSuffix(r.URL.Path, "/containers/json"):
+				_, _ = fmt.Fprint(w, `[{"Id":"c1"}]`)
+			case strings.HasSuffix(r.URL.Path, "/c1/json"):
+				_, _ = fmt.Fprint(w, `{"Id":"c1"}`)
+			case r.Method == http.MethodDelete:
+				http.Error(w, "removal of container c1 is already in progress", http.StatusConflict)
+			case strings.HasSuffix(r.URL.Path, "/c1/wait") && r.URL.Query().Get("condition") == "removed":
+				_, _ = fmt.Fprint(w, result)
+			default:
+				_, _ = fmt.Fprint(w, `[]`)
+			}
+		})
+		if err := e.RemoveAll(t.Context(), "cluster"); fmt.Sprint(err) != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
