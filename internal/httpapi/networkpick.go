@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -32,6 +33,8 @@ type engineNetwork struct {
 	Name       string
 	Labels     map[string]string
 	EnableIPv6 bool
+	ConfigOnly bool
+	Created    time.Time
 }
 
 // candidates combines the networks of engine and cluster. The engine's counterpart of a

@@ -279,49 +279,6 @@ func (s *server) networkRemove(w http.ResponseWriter, r *request) error {
 	return a.pass(w)
 }
 
-// networkPrune removes unused networks of both kinds, but not the engine's counterparts
-// of cluster networks: the next task would need them again.
-func (s *server) networkPrune(w http.ResponseWriter, r *request) error {
-	if !s.inCluster() {
-		return s.engine.pass(w, r)
-	}
-	f, err := r.filters()
-	if err != nil {
-		return err
-	}
-	q, err := filters.ToJSON(f)
-	if err != nil {
-		return invalid("invalid filter: %v", err)
-	}
-	var all network.PruneReport
-	if s.managing() {
-		a, err := s.ask(r, http.MethodPost, "/shoal/networks/prune", url.Values{"filters": {q}}, nil)
-		if err != nil {
-			return err
-		}
-		if err := a.read(&all); err != nil {
-			return err
-		}
-	}
-	f.Add("label!", labelNetwork)
-	if q, err = filters.ToJSON(f); err != nil {
-		return invalid("invalid filter: %v", err)
-	}
-	local := &answer{header: http.Header{}}
-	own := *r
-	own.Request = r.Clone(r.Context())
-	own.URL.RawQuery = url.Values{"filters": {q}}.Encode()
-	if err := s.engine.pass(local, &own); err != nil {
-		return err
-	}
-	var engines network.PruneReport
-	if err := local.read(&engines); err != nil {
-		return err
-	}
-	all.NetworksDeleted = append(all.NetworksDeleted, engines.NetworksDeleted...)
-	return writeJSON(w, http.StatusOK, all)
-}
-
 // at returns the request with another path, in the client's API version.
 func (r *request) at(path string) *request {
 	out := *r

@@ -150,6 +150,30 @@ func TestMergedNetworks(t *testing.T) {
 	}
 }
 
+// TestPruneSparesLabels: a "label!" filter spares the networks with that label, and counterparts stay, too.
+func TestPruneSparesLabels(t *testing.T) {
+	e := newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method == "GET" && strings.Contains(r.URL.RawQuery, "dangling"):
+			_, _ = io.WriteString(w, `[{"Name":"kept","Id":"e1","Labels":{"keep":"1"}}, {"Name":"part","Id":"e2","Labels":{"com.shoal.network.id":"x"}},
+				{"Name":"config","Id":"e3","ConfigOnly":true}, {"Name":"young","Id":"e4","Created":"2999-01-01T00:00:00Z"},
+				{"Name":"busy","Id":"e5"}, {"Name":"old","Id":"e6"}]`)
+		case r.Method == "DELETE" && strings.HasSuffix(r.URL.Path, "/e5"):
+			w.WriteHeader(http.StatusForbidden)
+		case r.Method == "DELETE":
+			w.WriteHeader(http.StatusNoContent)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+	h := newHarness(t, e.host)
+	h.found()
+	status, _, body := h.call("POST", `/networks/prune?filters={"label!":{"keep":true},"until":{"1h":true}}`, "")
+	if status != 200 || !strings.Contains(body, `"NetworksDeleted":["old"]`) {
+		t.Errorf("%d %s", status, body)
+	}
+}
+
 func TestPick(t *testing.T) {
 	net := func(id, name string) *api.Network {
 		n := &api.Network{Meta: api.Meta{ID: id}}
