@@ -1,6 +1,7 @@
 package networkapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -42,15 +43,37 @@ func WantedIPv6(in *network.IPAM) (out netip.Prefix, err error) {
 			continue
 		case out.IsValid():
 			return out, control.Invalid("subnets %s and %s: a network has one IPv6 subnet", out, p)
-		case c.IPRange != "":
-			return out, control.Invalid("IP range %s: the last 32 bits of a container's IPv6 address are its IPv4 address: name a range for that", c.IPRange)
 		}
 		if err := CheckIPv6(p); err != nil {
 			return out, err
 		}
+		used := netip.PrefixFrom(p.Masked().Addr(), api.IPv6Bits)
+		if r, _ := netip.ParsePrefix(c.IPRange); c.IPRange != "" && (r.Bits() > used.Bits() || !r.Contains(used.Addr())) {
+			return out, control.Invalid("IP range %s does not contain %s: the last 32 bits of a container's IPv6 address are its IPv4 address: name a range for that", c.IPRange, used)
+		}
 		out = p
 	}
 	return out, nil
+}
+
+// ipv6Configs returns the IPv6 subnets of a network as clients see them: each with a gateway, and with what
+// the user named.
+func ipv6Configs(n *api.Network) (out []swarm.IPAMConfig) {
+	for i, p := range n.IPv6Subnets() {
+		c := swarm.IPAMConfig{Subnet: p.String()}
+		if i < len(n.Subnets) && n.Subnets[i].Gateway.IsValid() {
+			c.Gateway = n.IPv6Of(n.Subnets[i].Gateway).String()
+		}
+		if n.Spec.IPAMOptions != nil {
+			for _, named := range n.Spec.IPAMOptions.Configs {
+				if subnet, _ := netip.ParsePrefix(named.Subnet); subnet == p {
+					c.Range, c.Gateway = named.Range, cmp.Or(named.Gateway, c.Gateway)
+				}
+			}
+		}
+		out = append(out, c)
+	}
+	return out
 }
 
 // chooseIPv6 returns what the IPv6 addresses of a new network begin with; the zero prefix if it gets none.

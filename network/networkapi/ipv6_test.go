@@ -2,6 +2,7 @@ package networkapi_test
 
 import (
 	"net/netip"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -32,15 +33,28 @@ func TestIPv6Networks(t *testing.T) {
 	if b := v6.Addr().As16(); b[0] != 0xfd || netip.AddrFrom4([4]byte(b[12:])) != v4.Addr() || v6.Bits() != 96+v4.Bits() {
 		t.Errorf("%s has %s", v4, v6)
 	}
+	if got := first.IPAM.Config[1].Gateway; got != v6.Addr().Next().String() {
+		t.Errorf("%s has gateway %q", v6, got)
+	}
+	if s, err := networkapi.StatusOf(w.Control, first.ID); err != nil || s.IPAM.Subnets[v6.String()] != s.IPAM.Subnets[v4.String()] {
+		t.Errorf("status %+v, %v", s, err)
+	}
 	if !inspect(t, w, w.CreateNetwork(controltest.Overlay("next")).ID).EnableIPv6 {
 		t.Error("the next network has no IPv6")
 	}
 	if inspect(t, w, w.CreateNetwork(controltest.Overlay("without", func(r *network.CreateRequest) { r.EnableIPv6 = &no })).ID).EnableIPv6 {
 		t.Error("--ipv6=false was ignored")
 	}
-	own := inspect(t, w, w.CreateNetwork(controltest.Overlay("own", controltest.InSubnet(network.IPAMConfig{Subnet: "fd00:1::/64", Gateway: "fd00:1::1"}))).ID)
-	if len(own.IPAM.Config) != 2 || own.IPAM.Config[1].Subnet != "fd00:1::/64" {
+	named := network.IPAMConfig{Subnet: "fd00:1::/64", IPRange: "fd00:1::/96", Gateway: "fd00:1::1"}
+	own := inspect(t, w, w.CreateNetwork(controltest.Overlay("own", controltest.InSubnet(named))).ID)
+	if len(own.IPAM.Config) != 2 || !reflect.DeepEqual(own.IPAM.Config[1], named) {
 		t.Errorf("%+v", own.IPAM.Config)
+	}
+	for _, r := range []string{"fd00:2::/112", "fd00:2::1:0:0/96", "nonsense"} {
+		_, err := networkapi.Create(t.Context(), w.Control, controltest.Overlay("x", controltest.InSubnet(network.IPAMConfig{Subnet: "fd00:2::/64", IPRange: r})))
+		if err == nil || !strings.Contains(err.Error(), "IP range "+r+" does not contain fd00:2::/96") {
+			t.Errorf("%s: %v", r, err)
+		}
 	}
 	if _, err := networkapi.Create(t.Context(), w.Control, controltest.Overlay("x", controltest.InSubnet(network.IPAMConfig{Subnet: "fd00:1::/48"}))); err == nil || !strings.Contains(err.Error(), "subnet fd00:1::/48 overlaps fd00:1::/64 of network own") {
 		t.Error(err)

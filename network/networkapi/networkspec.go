@@ -239,8 +239,8 @@ func Resource(n *api.Network) network.Inspect {
 		out.IPAM.Config = append(out.IPAM.Config, c)
 	}
 	out.EnableIPv6 = n.IPv6.IsValid()
-	for _, p := range n.IPv6Subnets() {
-		out.IPAM.Config = append(out.IPAM.Config, network.IPAMConfig{Subnet: p.String()})
+	for _, c := range ipv6Configs(n) {
+		out.IPAM.Config = append(out.IPAM.Config, network.IPAMConfig{Subnet: c.Subnet, IPRange: c.Range, Gateway: c.Gateway})
 	}
 	return out
 }
@@ -307,9 +307,7 @@ func DockerNetwork(n *api.Network) swarm.Network {
 		}
 		ipam.Configs = append(ipam.Configs, config)
 	}
-	for _, p := range n.IPv6Subnets() {
-		ipam.Configs = append(ipam.Configs, swarm.IPAMConfig{Subnet: p.String()})
-	}
+	ipam.Configs = append(ipam.Configs, ipv6Configs(n)...)
 	out.IPAMOptions = ipam
 	return out
 }

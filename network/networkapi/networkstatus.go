@@ -36,7 +36,14 @@ func StatusOf(c *control.Control, ref string) (*Status, error) {
 	out.IPAM.Subnets = map[string]SubnetStatus{}
 	held := heldAddresses(v, n.ID)
 	for _, s := range n.Subnets {
-		out.IPAM.Subnets[s.Prefix.Masked().String()] = subnetStatus(s, held)
+		status := subnetStatus(s, held)
+		out.IPAM.Subnets[s.Prefix.Masked().String()] = status
+		for _, p := range n.IPv6Subnets() { // each IPv4 address has one of IPv6
+			if p.Contains(n.IPv6Of(s.Prefix.Addr())) {
+				sum := out.IPAM.Subnets[p.String()]
+				out.IPAM.Subnets[p.String()] = SubnetStatus{sum.IPsInUse + status.IPsInUse, sum.DynamicIPsAvailable + status.DynamicIPsAvailable}
+			}
+		}
 	}
 	return out, nil
 }

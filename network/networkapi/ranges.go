@@ -23,7 +23,7 @@ func checkRanges(v *store.View, subnet netip.Prefix) error {
 		avoidable := api.Avoidable(n.Ranges, pools)
 		for _, r := range n.Ranges {
 			if r.Forbids(subnet) && (r.Use == api.RangeContainers || slices.Contains(avoidable, r)) {
-				return control.Invalid("subnet %s overlaps %s, which node %s uses itself: choose addresses that no node uses, or give that one others",
+				return control.Invalid("subnet %s overlaps %s, which node %s uses itself: choose addresses that no node uses, or give that one others; if it was just removed, try again in a few seconds",
 					subnet, r, n.Description.Hostname)
 			}
 		}
