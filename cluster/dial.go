@@ -60,7 +60,7 @@ func DialJoin(ctx context.Context, addr string, token ca.Token) (*tls.Conn, *x50
 func dialTLS(ctx context.Context, addr string, config *tls.Config) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTime)
 	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	conn, err := (&net.Dialer{Control: StableSource}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/network/netkit/nettest"
 )
 
@@ -78,6 +80,10 @@ func TestPrivacyAddresses(t *testing.T) {
 				t.Errorf("advertise %q: got %s and %s, %v", advertise, id.AdvertiseAddr, id.DataPathAddr, err)
 			}
 		}
-		return nil
+		id, err := joinAddresses(swarm.JoinRequest{RemoteAddrs: []string{"[2001:db8::1]:2377"}})
+		if id.AdvertiseAddr != "[2001:db8::2]:2377" || id.DataPathAddr != "2001:db8::2" {
+			t.Errorf("join: got %s and %s", id.AdvertiseAddr, id.DataPathAddr)
+		}
+		return err
 	})
 }

@@ -102,7 +102,7 @@ func joinAddresses(req swarm.JoinRequest) (Identity, error) {
 		return Identity{}, err
 	}
 	if req.AdvertiseAddr == "" {
-		conn, err := net.Dial("udp", req.RemoteAddrs[0]) // sends nothing
+		conn, err := (&net.Dialer{Control: cluster.StableSource}).Dial("udp", req.RemoteAddrs[0]) // sends nothing
 		if err != nil {
 			return Identity{}, invalid("remote address %q: %v", req.RemoteAddrs[0], err)
 		}
