@@ -82,7 +82,7 @@ var parts = []struct {
 	{"cli", []string{"internal/access", "cli/compose", "internal/doctor", "internal/policy/report", "internal/nearest", "internal/build", "service/autoscale", "service/quota", engine}, "the command line is an ordinary API client"},
 }
 
-var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/connlimit", "internal/link", "internal/notify", "internal/routes", "internal/visible"}
+var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/connlimit", "internal/leanjson", "internal/link", "internal/notify", "internal/routes", "internal/visible"}
 
 const (
 	module = "shoal/"

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/api"
+	"shoal/internal/leanjson"
 )
 
 // decodeTxn decodes an entry of the log. JSON's decoder would read each object three times, so the frame that
@@ -96,7 +97,7 @@ func (s specs) decode(t *rows, raw []byte) (api.Object, error) {
 	text = text[:objectEnd(text)]
 	spec, known := s[string(text)]
 	if !known {
-		if err := json.Unmarshal(text, &spec); err != nil {
+		if err := leanjson.Unmarshal(text, &spec); err != nil {
 			return nil, fmt.Errorf("decode spec of %s: %w", t.kind, err)
 		}
 		s[string(text)] = spec

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"shoal/internal/api"
+	"shoal/internal/leanjson"
 )
 
 // rows is a table for code that knows the kind of object only at run time.
@@ -151,9 +151,9 @@ func (r *rows) remove(id string) {
 	}
 }
 
-func (r *rows) decode(raw json.RawMessage) (api.Object, error) {
+func (r *rows) decode(raw []byte) (api.Object, error) {
 	o := r.blank()
-	if err := json.Unmarshal(raw, o); err != nil {
+	if err := leanjson.Unmarshal(raw, o); err != nil {
 		return nil, fmt.Errorf("decode %s: %w", r.kind, err)
 	}
 	return o, nil

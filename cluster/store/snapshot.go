@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"shoal/internal/api"
+	"shoal/internal/leanjson"
 )
 
 // A snapshot is a stream of JSON values: a header, every object, and an end with
@@ -47,14 +48,15 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	}
 	count := 0
 	for _, t := range v.tables() {
-		before := []byte(lineKind + string((*t).kind) + lineObject)
-		err := (*t).each(func(o api.Object) error {
-			raw, err := json.Marshal(o)
-			if err != nil {
+		line := []byte(lineKind + string((*t).kind) + lineObject)
+		before := len(line)
+		err := (*t).each(func(o api.Object) (err error) {
+			if line, err = leanjson.Append(line[:before], o); err != nil {
 				return err
 			}
 			count++
-			_, err = b.Write(slices.Concat(before, raw, []byte(lineEnd)))
+			line = append(line, lineEnd...)
+			_, err = b.Write(line)
 			return err
 		})
 		if err != nil {

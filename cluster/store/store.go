@@ -122,10 +122,7 @@ func (s *Store) try(ctx context.Context, fn func(tx *Tx) error) error {
 	if !tx.writes() {
 		return nil
 	}
-	text, err := encodeChanges(tx.changes)
-	if err != nil {
-		return fmt.Errorf("encode transaction: %w", err)
-	}
+	text := encodeChanges(tx.changes)
 	if len(text) > MaxTxn-maxFrame {
 		return fmt.Errorf("%w: %d bytes in %d changes, limit %d", ErrTooLarge, len(text), len(tx.changes), MaxTxn-maxFrame)
 	}

@@ -1,14 +1,18 @@
 package store
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"iter"
+	"strconv"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"shoal/internal/api"
+	"shoal/internal/leanjson"
 )
 
 // Op is the operation of a Change.
@@ -56,27 +60,26 @@ func encodeTxn(at time.Time, texts ...[]byte) []byte {
 
 // encodeChanges returns what json.Marshal does, without brackets, and without checking and compacting the
 // objects again, which takes longer than all the rest.
-func encodeChanges(changes []Change) ([]byte, error) {
+func encodeChanges(changes []Change) []byte {
 	size := 0
 	for _, c := range changes {
-		size += 128 + len(c.Object)
+		size += 96 + len(c.ID) + len(c.Object)
 	}
 	out := make([]byte, 0, size)
 	for i, c := range changes {
-		object := c.Object
-		c.Object = nil
-		head, err := json.Marshal(&c)
-		if err != nil {
-			return nil, err
-		}
 		if i > 0 {
 			out = append(out, ',')
 		}
-		if out = append(out, head...); len(object) > 0 {
-			out = append(append(append(out[:len(out)-1], `,"Object":`...), object...), '}')
+		out = leanjson.AppendString(append(out, `{"Kind":`...), string(c.Kind))
+		out = leanjson.AppendString(append(out, `,"Op":`...), string(c.Op))
+		out = leanjson.AppendString(append(out, `,"ID":`...), c.ID)
+		out = strconv.AppendUint(append(out, `,"PrevVersion":`...), c.PrevVersion, 10)
+		if len(c.Object) > 0 {
+			out = append(append(out, `,"Object":`...), c.Object...)
 		}
+		out = append(out, '}')
 	}
-	return out, nil
+	return out
 }
 
 // ErrConflict means that another transaction changed the same objects first. Update
@@ -130,13 +133,25 @@ func (tx *Tx) Put(o api.Object) error {
 	if err := put(o); err != nil {
 		return err
 	}
-	raw, err := json.Marshal(o)
+	raw, err := encode(o)
 	if err != nil {
 		return fmt.Errorf("encode %s %s: %w", o.Kind(), o.GetMeta().ID, err)
 	}
 	tx.record(Change{Kind: o.Kind(), Op: OpPut, ID: o.GetMeta().ID, Object: raw})
 	return nil
 }
+
+// encode returns an object in JSON.
+func encode(o api.Object) ([]byte, error) {
+	buffer := buffers.Get().(*[]byte)
+	defer buffers.Put(buffer)
+	text, err := leanjson.Append((*buffer)[:0], o)
+	*buffer = text
+	return bytes.Clone(text), err
+}
+
+// buffers are for texts whose length is not known before they are written.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // Delete removes an object. If that does not exist, it does nothing.
 func (tx *Tx) Delete(kind api.Kind, id string) error {

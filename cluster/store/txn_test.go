@@ -22,11 +22,7 @@ func TestTxnEncoding(t *testing.T) {
 	}}
 	var texts [][]byte
 	for _, part := range [][]Change{txn.Changes[:2], txn.Changes[2:]} {
-		text, err := encodeChanges(part)
-		if err != nil {
-			t.Fatal(err)
-		}
-		texts = append(texts, text)
+		texts = append(texts, encodeChanges(part))
 	}
 	got := encodeTxn(txn.At, texts...)
 	want, err := json.Marshal(txn)
