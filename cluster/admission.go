@@ -46,7 +46,7 @@ var (
 // no peer: it accepts any node with a higher term as its leader, and drops its own
 // log for that leader's.
 func (n *Node) admitToRaft(id ca.Identity) error {
-	node, known := n.nodes.View().Nodes.Get(id.NodeID)
+	node, known := n.nodes.Node(id.NodeID)
 	if known && node.Role == swarm.NodeRoleManager && n.Raft.Replayed() {
 		return nil // raft here may not have received yet that the node is a server
 	}

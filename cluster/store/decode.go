@@ -33,6 +33,7 @@ func cutFrame(data []byte, txn *Txn) (changes []byte, ok bool) {
 }
 
 func cutChanges(text []byte, txn *Txn) bool {
+	txn.Changes = make([]Change, 0, bytes.Count(text, []byte(`,"PrevVersion":`)))
 	for more := len(text) > 0; more; {
 		end := objectEnd(text)
 		if end == 0 {
@@ -64,17 +65,18 @@ func (c *Change) readHead(text []byte) bool {
 
 // objectEnd returns the length of the object that a text begins with; 0 if it has no end.
 func objectEnd(text []byte) int {
-	depth, quoted := 0, false
+	depth := 0
 	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case quoted && c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case quoted:
-		case c == '{':
+		switch text[i] {
+		case '"':
+			for i++; i < len(text) && text[i] != '"'; i++ {
+				if text[i] == '\\' {
+					i++
+				}
+			}
+		case '{':
 			depth++
-		case c == '}':
+		case '}':
 			if depth--; depth == 0 {
 				return i + 1
 			}
@@ -85,7 +87,7 @@ func objectEnd(text []byte) int {
 
 // specs are those of services and revisions in one entry, by their text. A new service and its revision have
 // the same, which is most of both, and then share it in memory.
-type specs map[string]swarm.ServiceSpec
+type specs map[string]*swarm.ServiceSpec
 
 // decode decodes an object for a table.
 func (s specs) decode(t *rows, raw []byte) (api.Object, error) {
@@ -95,19 +97,23 @@ func (s specs) decode(t *rows, raw []byte) (api.Object, error) {
 	}
 	text := raw[len(raw)-len(tail)-1:]
 	text = text[:objectEnd(text)]
-	spec, known := s[string(text)]
-	if !known {
-		if err := leanjson.Unmarshal(text, &spec); err != nil {
-			return nil, fmt.Errorf("decode spec of %s: %w", t.kind, err)
-		}
-		s[string(text)] = spec
-	}
 	o, err := t.decode(slices.Concat(head, []byte(`"Spec":{}`), tail[max(len(text)-1, 0):]))
+	var spec *swarm.ServiceSpec
 	switch o := o.(type) {
 	case *api.Service:
-		o.Spec = spec
+		spec = &o.Spec
 	case *api.Revision:
-		o.Spec = spec
+		spec = &o.Spec
+	default:
+		return nil, err
 	}
-	return o, err
+	if known, ok := s[string(text)]; ok {
+		*spec = *known
+		return o, nil
+	}
+	if err := leanjson.Unmarshal(text, spec); err != nil {
+		return nil, fmt.Errorf("decode spec of %s: %w", t.kind, err)
+	}
+	s[string(text)] = spec
+	return o, nil
 }

@@ -23,7 +23,8 @@ type rows struct {
 
 	fresh []api.Object // of a transaction: new objects that are not in the trees yet, see add
 
-	copying sync.Mutex // held while the trees are copied, which changes bookkeeping in them
+	borrowed bool        // the trees are those of the original, see copy
+	copying  *sync.Mutex // held while trees are copied, which changes bookkeeping in them; one for all copies
 }
 
 type index struct {
@@ -50,7 +51,7 @@ func (e entry) before(o entry) bool {
 const degree = 16
 
 func newRows(kind api.Kind, blank func() api.Object, indexes []index) *rows {
-	r := &rows{kind: kind, blank: blank, byID: btree.NewMap[string, api.Object](degree), indexes: indexes}
+	r := &rows{kind: kind, blank: blank, byID: btree.NewMap[string, api.Object](degree), indexes: indexes, copying: new(sync.Mutex)}
 	for range indexes {
 		r.entries = append(r.entries, btree.NewBTreeGOptions(entry.before, btree.Options{NoLocks: true, Degree: degree}))
 	}
@@ -60,13 +61,22 @@ func newRows(kind api.Kind, blank func() api.Object, indexes []index) *rows {
 // copy returns a copy for writing, which shares all nodes that it does not change. The
 // original must not be written any more.
 func (r *rows) copy() *rows {
+	c := *r
+	c.fresh, c.borrowed = nil, true
+	return &c
+}
+
+// ownTrees must precede each change of the trees. Many transactions need none, see add.
+func (r *rows) ownTrees() {
+	if !r.borrowed {
+		return
+	}
 	r.copying.Lock()
 	defer r.copying.Unlock()
-	c := &rows{kind: r.kind, blank: r.blank, byID: r.byID.Copy(), indexes: r.indexes}
-	for _, e := range r.entries {
-		c.entries = append(c.entries, e.Copy())
+	r.byID, r.entries, r.borrowed = r.byID.Copy(), slices.Clone(r.entries), false
+	for i, e := range r.entries {
+		r.entries[i] = e.Copy()
 	}
-	return c
 }
 
 func (r *rows) get(id string) (api.Object, bool) {
@@ -95,6 +105,7 @@ func (r *rows) put(o api.Object) error {
 			}
 		}
 	}
+	r.ownTrees()
 	old, replaced := r.byID.Set(id, o)
 	for i := range r.indexes {
 		var had []string
@@ -140,6 +151,7 @@ func (r *rows) by(i int, key string, yield func(api.Object) bool) {
 
 func (r *rows) remove(id string) {
 	r.settle()
+	r.ownTrees()
 	old, ok := r.byID.Delete(id)
 	if !ok {
 		return

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,10 +90,21 @@ func (s *Store) viewLocked() *View {
 	return v
 }
 
+// Node returns a node as View would. After a View, the next entry has to copy what it changes: a
+// follower that only looks up its peers is spared that.
+func (s *Store) Node(id string) (*api.Node, bool) {
+	if v := s.view.Load(); v != nil {
+		return v.Nodes.Get(id)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.live.Nodes.Get(id)
+}
+
 // begin returns a transaction on the current state.
 func (s *Store) begin() *Tx {
 	base := s.View()
-	return &Tx{View: *base, base: base, touched: map[key]int{}}
+	return &Tx{View: *base, base: base}
 }
 
 // Rehearse returns a transaction that is never committed.
@@ -165,17 +177,12 @@ func (s *Store) apply(data []byte, next func() uint64) error {
 	if err := s.check(txn.Changes); err != nil {
 		return err
 	}
-	undo := make([]func(), 0, len(txn.Changes))
 	olds := make([]api.Object, len(txn.Changes))
 	for i, c := range txn.Changes {
-		old, back, err := s.change(index, txn.At, c, objects[i])
-		if err != nil {
-			for j := len(undo) - 1; j >= 0; j-- {
-				undo[j]()
-			}
+		if olds[i], err = s.change(index, txn.At, c, objects[i]); err != nil {
+			s.undo(txn.Changes[:i], olds)
 			return err
 		}
-		olds[i], undo = old, append(undo, back)
 	}
 	if s.observe == nil {
 		return nil
@@ -235,14 +242,14 @@ func (s *Store) check(changes []Change) error {
 	return nil
 }
 
-// change applies one change. It returns the object as it was, and a function that reverts the change.
-func (s *Store) change(index uint64, at time.Time, c Change, o api.Object) (was api.Object, undo func(), err error) {
+// change applies one change, and returns the object as it was.
+func (s *Store) change(index uint64, at time.Time, c Change, o api.Object) (was api.Object, err error) {
 	if c.Op == OpCheck {
-		return nil, func() {}, nil
+		return nil, nil
 	}
 	t, err := s.live.writable(c.Kind)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	old, existed := t.get(c.ID)
 	switch c.Op {
@@ -255,17 +262,25 @@ func (s *Store) change(index uint64, at time.Time, c Change, o api.Object) (was 
 		}
 		s.live.share(o)
 		if err := t.put(o); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	case OpDelete:
 		t.remove(c.ID)
 	}
 	s.notify(c.Kind, c.ID, old)
-	return old, func() {
-		if existed {
-			_ = t.put(old) // cannot fail: old was there a moment ago
-		} else {
+	return old, nil
+}
+
+// undo reverts changes, given the objects as they were.
+func (s *Store) undo(changes []Change, olds []api.Object) {
+	for i, c := range slices.Backward(changes) {
+		t, _ := s.live.table(c.Kind) // change has found it
+		switch {
+		case c.Op == OpCheck:
+		case olds[i] == nil:
 			t.remove(c.ID)
+		default:
+			_ = t.put(olds[i]) // cannot fail: it was there a moment ago
 		}
-	}, nil
+	}
 }

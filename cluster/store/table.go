@@ -73,11 +73,15 @@ func (t *Table[T]) By(index, key string) iter.Seq[T] {
 
 // One returns the first object, in order of ID, with this key in an index.
 func (t *Table[T]) One(index, key string) (T, bool) {
-	for o := range t.By(index, key) {
-		return o, true
-	}
-	var none T
-	return none, false
+	var found T
+	ok := false
+	t.by(t.index(index), key, func(o api.Object) bool {
+		if ok = !t.hidden(o); ok {
+			found = o.(T)
+		}
+		return !ok
+	})
+	return found, ok
 }
 
 func (r *rows) index(name string) int {

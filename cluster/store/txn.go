@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -93,7 +94,7 @@ type Tx struct {
 	View
 	base    *View
 	changes []Change
-	touched map[key]int // index into changes
+	touched map[key]int // index into changes; nil while they are few
 	alone   bool        // nobody else reads its View yet
 }
 
@@ -114,7 +115,7 @@ type key struct {
 // any more. Neither can be committed then: it shows what changes would lead to, one by one.
 func (tx *Tx) Next() *Tx {
 	tx.settle()
-	return &Tx{View: *tx.copy(), base: &tx.View, touched: map[key]int{}}
+	return &Tx{View: *tx.copy(), base: &tx.View}
 }
 
 // Put adds or replaces an object. The commit sets its Meta, except for the ID.
@@ -171,7 +172,7 @@ func (tx *Tx) Delete(kind api.Kind, id string) error {
 // before the commit, the transaction runs again.
 func (tx *Tx) Check(o api.Object) {
 	k := key{o.Kind(), o.GetMeta().ID}
-	if _, ok := tx.touched[k]; !ok {
+	if _, ok := tx.find(k); !ok {
 		tx.record(Change{Kind: k.kind, Op: OpCheck, ID: k.id})
 	}
 }
@@ -184,13 +185,32 @@ func (tx *Tx) record(c Change) {
 			c.PrevVersion = o.GetMeta().Version
 		}
 	}
-	k := key{c.Kind, c.ID}
-	if i, ok := tx.touched[k]; ok {
+	if i, ok := tx.find(key{c.Kind, c.ID}); ok {
 		tx.changes[i] = c
 		return
 	}
-	tx.touched[k] = len(tx.changes)
-	tx.changes = append(tx.changes, c)
+	if tx.changes = append(tx.changes, c); len(tx.changes) <= fewChanges {
+		return
+	}
+	if tx.touched == nil {
+		tx.touched = map[key]int{}
+	}
+	for i := len(tx.touched); i < len(tx.changes); i++ {
+		tx.touched[key{tx.changes[i].Kind, tx.changes[i].ID}] = i
+	}
+}
+
+// fewChanges are searched faster than a map is made.
+const fewChanges = 8
+
+// find returns the position of an object's change.
+func (tx *Tx) find(k key) (i int, ok bool) {
+	if tx.touched != nil {
+		i, ok = tx.touched[k]
+		return i, ok
+	}
+	i = slices.IndexFunc(tx.changes, func(c Change) bool { return c.ID == k.id && c.Kind == k.kind })
+	return i, i >= 0
 }
 
 // writes reports whether a commit would change anything.

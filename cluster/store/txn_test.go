@@ -95,3 +95,24 @@ func TestSharedSpec(t *testing.T) {
 		}
 	}
 }
+
+// TestOneChangePerObject: however many objects a transaction writes, each has one change, the last.
+func TestOneChangePerObject(t *testing.T) {
+	tx := New().Rehearse()
+	for n := 1; n <= 3*fewChanges; n++ {
+		for i := range n {
+			if err := tx.Put(&api.Task{Meta: api.Meta{ID: strings.Repeat("t", i+1)}, Slot: n}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if len(tx.changes) != n {
+			t.Fatalf("%d changes for %d objects", len(tx.changes), n)
+		}
+		for _, c := range tx.changes {
+			var got api.Task
+			if err := json.Unmarshal(c.Object, &got); err != nil || got.Slot != n || got.ID != c.ID {
+				t.Fatalf("round %d, %s: %s, %v", n, c.ID, c.Object, err)
+			}
+		}
+	}
+}
