@@ -17,22 +17,18 @@ const (
 	usualPercent = 100
 	percentStep  = 5 // each change stops the process for a moment
 
-	// A small heap would be collected many times per second while the process allocates this much per second.
-	// Until that is over, it may have more garbage.
-	busyRate    = 64 << 20
-	smallHeap   = 64 << 20
-	busyPercent = 300
+	// A small heap would be collected many times per second while the process allocates much. Until that
+	// is over, it may have the garbage of a second, up to this.
+	busyGarbage = 192 << 20
+	leastHeap   = 16 << 20 // a smaller one counts as this, as it may soon be larger
 )
 
 // gcPercent returns by how much a heap may grow before the next collection, see GOGC. The
 // growth in bytes increases with the square root of what is in use: this balances the memory
 // with the effort for collecting. rate is how many bytes are allocated per second.
 func gcPercent(inUse, rate uint64) int {
-	if inUse <= smallHeap && rate >= busyRate {
-		return busyPercent
-	}
 	if inUse <= usualHeap {
-		return usualPercent
+		return usualPercent * int(max(1, min(rate, busyGarbage)/max(inUse, leastHeap)))
 	}
 	percent := usualPercent * math.Sqrt(usualHeap/float64(inUse))
 	return max(percentStep, int(percent)/percentStep*percentStep)
