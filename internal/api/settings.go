@@ -61,7 +61,6 @@ type Settings struct {
 // ReadSettings parses the settings among a service's labels. An unknown label under
 // SettingPrefix is an error, and so is an invalid value.
 func ReadSettings(labels map[string]string) (Settings, error) {
-	var s Settings
 	var unknown map[string]bool
 	for label := range labels {
 		if strings.HasPrefix(label, SettingPrefix) && !ConcernsHTTP(label) {
@@ -72,8 +71,9 @@ func ReadSettings(labels map[string]string) (Settings, error) {
 		}
 	}
 	if unknown == nil {
-		return s, nil
+		return Settings{}, nil
 	}
+	var s Settings // not earlier: it is on the heap
 	for _, known := range KnownSettings {
 		if !unknown[known.Label] {
 			continue

@@ -17,7 +17,7 @@ import (
 // newBlock packs lines that follow a place in the log. until is the time of the last one.
 func newBlock(after chain, lines []Line, hash string, until time.Time) (*api.AuditBlock, error) {
 	var data bytes.Buffer
-	w, err := flate.NewWriter(&data, flate.BestCompression)
+	w, err := flate.NewWriter(&data, flate.DefaultCompression)
 	if err != nil {
 		return nil, err
 	}

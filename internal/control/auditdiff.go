@@ -1,12 +1,14 @@
 package control
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -25,7 +27,7 @@ type fact struct{ name, value string }
 
 // shownLabels returns the settings of services whose values everybody may see, first those that need a
 // privilege.
-func shownLabels() []string {
+var shownLabels = sync.OnceValue(func() []string {
 	var privileged, others []string
 	for _, s := range api.KnownSettings {
 		switch {
@@ -37,7 +39,7 @@ func shownLabels() []string {
 		}
 	}
 	return append(privileged, others...)
-}
+})
 
 // shownClusterLabels are those of the cluster.
 var shownClusterLabels = []string{allowPrivileged, TraefikLabels, api.VolumeHomesLabel}
@@ -85,10 +87,12 @@ func quotaFacts(q *api.Quota) []fact {
 	}
 }
 
-func labelFacts(labels map[string]string, shown []string) []fact {
-	var out []fact
+// labelChanges lists the shown labels that differ.
+func labelChanges(was, is map[string]string, shown []string) (out []string) {
 	for _, l := range shown {
-		out = append(out, fact{"label " + l, labels[l]})
+		if was[l] != is[l] {
+			out = append(out, factChange("label "+l, was[l], is[l]))
+		}
 	}
 	return out
 }
@@ -97,22 +101,23 @@ func labelFacts(labels map[string]string, shown []string) []fact {
 func factChanges(was, is []fact) []string {
 	var out []string
 	for i, now := range is {
-		switch old := was[i].value; {
-		case old == now.value:
-		case old == "":
-			out = append(out, now.name+": "+now.value)
-		case now.value == "":
-			out = append(out, now.name+": "+old+" → none")
-		default:
-			out = append(out, now.name+": "+old+" → "+now.value)
+		if old := was[i].value; old != now.value {
+			out = append(out, factChange(now.name, old, now.value))
 		}
 	}
 	return out
 }
 
+func factChange(name, was, is string) string {
+	if was == "" {
+		return name + ": " + is
+	}
+	return name + ": " + was + " → " + cmp.Or(is, "none")
+}
+
 func serviceChanges(was, is *api.Service) []string {
 	a, b, shown := &was.Spec, &is.Spec, shownLabels()
-	out := append(factChanges(serviceFacts(a), serviceFacts(b)), factChanges(labelFacts(a.Labels, shown), labelFacts(b.Labels, shown))...)
+	out := append(factChanges(serviceFacts(a), serviceFacts(b)), labelChanges(a.Labels, b.Labels, shown)...)
 	if was.ID == "" {
 		return out // all the rest is new
 	}
@@ -156,7 +161,7 @@ func nodeChanges(was, is *api.Node) []string {
 		return []fact{{"role", string(n.Spec.Role)}, {"availability", string(n.Spec.Availability)}}
 	}
 	a, b, shown := was.Spec.Labels, is.Spec.Labels, api.NodeSettingLabels()
-	return slices.Concat(factChanges(facts(was), facts(is)), factChanges(labelFacts(a, shown), labelFacts(b, shown)), specs.NameChanges("label ", a, b, shown...))
+	return slices.Concat(factChanges(facts(was), facts(is)), labelChanges(a, b, shown), specs.NameChanges("label ", a, b, shown...))
 }
 
 // joinTokenChanges lists the additional join tokens that were made and removed.
@@ -187,7 +192,7 @@ func joinTokenChanges(was, is []api.JoinToken) (out []string) {
 }
 
 func clusterChanges(was, is *api.Cluster) []string {
-	out := factChanges(labelFacts(was.Spec.Labels, shownClusterLabels), labelFacts(is.Spec.Labels, shownClusterLabels))
+	out := labelChanges(was.Spec.Labels, is.Spec.Labels, shownClusterLabels)
 	out = append(out, specs.NameChanges("label ", was.Spec.Labels, is.Spec.Labels, shownClusterLabels...)...)
 	out = append(out, specs.FieldChanges(was.Spec, is.Spec, "Annotations")...)
 	out = append(out, joinTokenChanges(was.ExtraTokens, is.ExtraTokens)...)

@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/internal/control"
+	"shoal/internal/notify"
 )
 
 // Only the leader reads and writes the cluster's state, so that an answer is never
@@ -128,19 +129,10 @@ func (s *server) forwardToLeader(w http.ResponseWriter, r *request, route *route
 	if len(body) > maxBody {
 		return errTooLarge{}
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), s.leaderWait)
-	defer cancel()
-	look := time.NewTicker(leaderLook)
-	defer look.Stop()
-	for {
+	for until := time.Now().Add(s.leaderWait); ; {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		err := s.tryLeader(w, r, route)
-		if !notApplied(err) {
-			return err
-		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
+		if !notApplied(err) || !notify.Sleep(r.Context(), leaderLook) || time.Now().After(until) {
 			return err
 		}
 		if err := s.admit(route, r); err != nil {

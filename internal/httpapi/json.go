@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/internal/api"
+	"shoal/internal/leanjson"
 )
 
 // maxBody limits the body of requests about the cluster. Bodies for the engine are not
@@ -36,7 +37,7 @@ func readJSON(w http.ResponseWriter, r *http.Request, into any) error {
 	if err != nil {
 		return badJSON(err)
 	}
-	if decodeKnown(body, into) {
+	if leanjson.Read(body, into) || decodeKnown(body, into) {
 		return nil
 	}
 	dec := json.NewDecoder(bytes.NewReader(body))

@@ -58,23 +58,25 @@ func (t Table[Who, Where, Handler]) Find(method, path string) (*Route[Who, Where
 	return nil, nil
 }
 
-// match compares the path with a pattern, segment by segment.
-func match(pattern string, segments []string) (map[string]string, bool) {
-	vars := map[string]string{}
-	want := strings.Split(pattern[1:], "/")
-	for i, w := range want {
+// match compares the path with a pattern, segment by segment. Most patterns differ, so that costs no memory.
+func match(pattern string, segments []string) (vars map[string]string, ok bool) {
+	i := 0
+	for w := range strings.SplitSeq(pattern[1:], "/") {
 		name, variable := strings.CutPrefix(w, "{")
-		name, rest := strings.CutSuffix(strings.TrimSuffix(name, "}"), "...")
 		switch {
-		case rest:
+		case strings.HasSuffix(w, "...}"):
 			return vars, true
 		case i >= len(segments):
 			return nil, false
 		case variable && segments[i] != "":
-			vars[name] = segments[i]
+			if vars == nil {
+				vars = map[string]string{}
+			}
+			vars[strings.TrimSuffix(name, "}")] = segments[i]
 		case variable, w != segments[i]:
 			return nil, false
 		}
+		i++
 	}
-	return vars, len(want) == len(segments)
+	return vars, i == len(segments)
 }

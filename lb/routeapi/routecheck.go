@@ -73,6 +73,9 @@ func sameImage(a, b *swarm.ServiceSpec) bool {
 
 // RunCheck asks nodes and name servers, and returns what the service's user should know.
 func RunCheck(ctx context.Context, c *control.Control, v *store.View, check Check) []string {
+	if len(check.hosts) == 0 && len(check.ports) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
 	defer cancel()
 	addresses, images := make(chan map[string][]netip.Addr, 1), make(chan []api.NodeImage, 1)

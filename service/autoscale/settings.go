@@ -60,6 +60,15 @@ func (s *Settings) Range(now time.Time) (r Range, label string) {
 // Parse reads the autoscaler's settings among the labels of a service. It returns nil if
 // there are none.
 func Parse(labels map[string]string) (*Settings, error) {
+	var given []string
+	for label := range labels {
+		if label == api.AutoscaleLabel || strings.HasPrefix(label, api.AutoscaleLabel+".") || label == api.IdleLabel || label == api.WakeExceptLabel {
+			given = append(given, label)
+		}
+	}
+	if len(given) == 0 {
+		return nil, nil
+	}
 	s := &Settings{Cooldown: defaultCooldown, Idle: defaultIdle}
 	parsers := map[string]func(value string) error{
 		api.AutoscaleLabel:            func(v string) (err error) { s.always, err = parseRange(v); return err },
@@ -70,15 +79,6 @@ func Parse(labels map[string]string) (*Settings, error) {
 		api.AutoscaleCooldownLabel:    func(v string) (err error) { s.Cooldown, err = parseCooldown(v); return err },
 		api.IdleLabel:                 func(v string) (err error) { s.Idle, err = parseIdle(v); return err },
 		api.WakeExceptLabel:           func(string) error { return nil }, // part of api.Settings
-	}
-	var given []string
-	for label := range labels {
-		if label == api.AutoscaleLabel || strings.HasPrefix(label, api.AutoscaleLabel+".") || label == api.IdleLabel || label == api.WakeExceptLabel {
-			given = append(given, label)
-		}
-	}
-	if len(given) == 0 {
-		return nil, nil
 	}
 	slices.Sort(given) // the same error each time
 	for _, label := range given {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
@@ -20,6 +19,7 @@ import (
 	"shoal/internal/control"
 	"shoal/lb/routeapi"
 	"shoal/service"
+	"shoal/service/specs"
 )
 
 const (
@@ -280,7 +280,7 @@ func validateContainer(c *swarm.ContainerSpec) error {
 	if c.Image == "" {
 		return control.Invalid("ContainerSpec: image reference must be provided")
 	}
-	if _, err := reference.ParseAnyReference(c.Image); err != nil {
+	if _, err := specs.ParseImage(c.Image); err != nil {
 		return control.Invalid("ContainerSpec: %q is not a valid repository/tag: %v", c.Image, err)
 	}
 	// A hostname with a template can only be checked on the node.

@@ -2,6 +2,7 @@ package specs
 
 import (
 	"strings"
+	"sync/atomic"
 
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
@@ -33,10 +34,27 @@ func ImageOf(spec *swarm.ServiceSpec) string {
 
 // ImageName is ImageOf for a reference. It keeps a digest.
 func ImageName(image string) string {
-	if ref, err := reference.ParseAnyReference(image); err == nil {
-		if named, ok := ref.(reference.Named); ok {
-			return reference.FamiliarString(reference.TagNameOnly(named))
-		}
-	}
-	return ""
+	name, _ := ParseImage(image)
+	return name
 }
+
+// ParseImage returns what ImageName does, and an error for a reference that is not valid.
+func ParseImage(image string) (name string, err error) {
+	if last := lastParsed.Load(); last != nil && last.image == image {
+		return last.name, nil
+	}
+	ref, err := reference.ParseAnyReference(image)
+	if err != nil {
+		return "", err
+	}
+	if named, ok := ref.(reference.Named); ok {
+		name = reference.FamiliarString(reference.TagNameOnly(named))
+	}
+	lastParsed.Store(&parsedImage{image, name})
+	return name, nil
+}
+
+// lastParsed spares slow regular expressions: a request asks for the same name several times in a row.
+var lastParsed atomic.Pointer[parsedImage]
+
+type parsedImage struct{ image, name string }
