@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,7 +29,7 @@ const (
 // newGen is the message that ends every change of the nftables ruleset.
 const newGen = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWGEN
 
-// OnFirewallChange calls check at once, soon after another process changed the nftables
+// OnFirewallChange calls check at once, soon after another program changed the nftables
 // ruleset, and every so often besides. It returns nil when ctx ends.
 func OnFirewallChange(ctx context.Context, log *zap.Logger, every time.Duration, check func()) error {
 	events, stop, err := firewallEvents()
@@ -68,8 +68,13 @@ func drain(c <-chan struct{}) {
 	}
 }
 
-// firewallEvents signals changes by other processes; several may coalesce.
+// firewallEvents signals changes by other programs; several may coalesce.
 func firewallEvents() (<-chan struct{}, func(), error) {
+	comm, err := os.ReadFile("/proc/self/comm")
+	if err != nil {
+		return nil, nil, fmt.Errorf("read this program's name: %w", err)
+	}
+	own := strings.TrimSuffix(string(comm), "\n")
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open netlink: %w", err)
@@ -89,7 +94,7 @@ func firewallEvents() (<-chan struct{}, func(), error) {
 			if err != nil && !overflow {
 				return
 			}
-			if overflow || foreign(msgs) {
+			if overflow || foreign(msgs, own) {
 				select {
 				case events <- struct{}{}:
 				default:
@@ -117,8 +122,9 @@ func onlyGenerations(conn *netlink.Conn) error {
 	return conn.SetBPF(prog)
 }
 
-// foreign reports whether any of the changes was made by another process.
-func foreign(msgs []netlink.Message) bool {
+// foreign reports whether any of the changes was made by a program with another name than own.
+// The kernel also reports the thread, but by a number that means nothing in a PID namespace.
+func foreign(msgs []netlink.Message, own string) bool {
 	for _, m := range msgs {
 		if m.Header.Type != newGen || len(m.Data) < 4 {
 			continue
@@ -127,15 +133,13 @@ func foreign(msgs []netlink.Message) bool {
 		if err != nil {
 			return true
 		}
-		ad.ByteOrder = binary.BigEndian
-		thread := 0
+		name := ""
 		for ad.Next() {
-			if ad.Type() == unix.NFTA_GEN_PROC_PID {
-				thread = int(ad.Uint32())
+			if ad.Type() == unix.NFTA_GEN_PROC_NAME {
+				name = ad.String()
 			}
 		}
-		// The kernel reports the thread, of which we have several.
-		if _, err := os.Stat("/proc/self/task/" + strconv.Itoa(thread)); err != nil {
+		if name != own {
 			return true
 		}
 	}
