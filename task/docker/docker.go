@@ -94,7 +94,7 @@ type Executor struct {
 
 	// addressPools are from the engine's last description.
 	addressPools atomic.Pointer[[]api.Range]
-	// hostFiles is how the engine treats host files; nil until a container needs that.
+	// hostFiles is how the engine treats host files; nil until the engine has described itself.
 	hostFiles atomic.Pointer[fileHost]
 
 	// networks serializes changes to networks: finding one and creating it are two

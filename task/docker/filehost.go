@@ -22,8 +22,9 @@ type fileHost struct {
 // what useradd allocates for the engine's user in /etc/subuid.
 const mapped = 65536
 
-// fileHost returns how the engine treats host files. It asks only once per connection: an
-// engine runs several programs to describe itself, which delays a start by 30 to 120 ms.
+// fileHost returns how the engine treats host files. It asks at most once per connection,
+// and not after Describe: an engine runs several programs to describe itself, which delays a start
+// by 30 to 120 ms.
 func (e *Executor) fileHost(ctx context.Context, c *client.Client) (fileHost, error) {
 	if on := e.hostFiles.Load(); on != nil {
 		return *on, nil

@@ -45,6 +45,9 @@ func (e *Executor) Describe(ctx context.Context) (swarm.NodeDescription, error) 
 		return swarm.NodeDescription{}, translateError(err)
 	}
 	e.addressPools.Store(poolRanges(&info))
+	if on, err := fileHostOf(&info); err == nil { // otherwise fileHost tells the task that needs it
+		e.hostFiles.Store(&on)
+	}
 	managed, err := c.PluginList(ctx, filters.NewArgs(filters.Arg("enabled", "true")))
 	if err := translateError(err); errdefs.IsUnavailable(err) || ctx.Err() != nil {
 		return swarm.NodeDescription{}, err

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -81,5 +82,27 @@ func TestRemoveAllDuringRemoval(t *testing.T) {
 		if err := e.RemoveAll(t.Context(), "cluster"); fmt.Sprint(err) != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
+	}
+}
+
+// TestFirstTaskUsesDescription checks that a node's first task does not wait for another
+// description of the engine.
+func TestFirstTaskUsesDescription(t *testing.T) {
+	var asked atomic.Int32
+	e := fakeEngineAt(t, "1.41", func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/info"):
+			asked.Add(1)
+			_, _ = fmt.Fprint(w, `{"SecurityOptions":["name=selinux"]}`)
+		case strings.HasSuffix(r.URL.Path, "/plugins"):
+			_, _ = fmt.Fprint(w, `[]`)
+		}
+	})
+	if _, err := e.Describe(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	on, err := e.fileHost(t.Context(), e.client)
+	if err != nil || !on.selinux || asked.Load() != 1 {
+		t.Errorf("%+v, %v after %d descriptions, want SELinux after one", on, err, asked.Load())
 	}
 }
