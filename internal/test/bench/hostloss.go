@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 
@@ -12,16 +14,18 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sync/errgroup"
 
+	"shoal/internal/notify"
 	"shoal/internal/test/testbed"
 )
 
 const (
-	// hostLosses is the minimum number of host losses.
-	hostLosses = 10
 	// spreadTasks is the number of tasks, on four hosts.
 	spreadTasks = 8
 	// callEvery is the interval between new connections.
 	callEvery = 10 * time.Millisecond
+	// listEvery is the interval at which a client lists the tasks after the loss. Shorter
+	// ones take processor time from the starts.
+	listEvery = 25 * time.Millisecond
 	// callTime is the timeout after which a connection counts as one to the
 	// lost host: many times what any other takes, and less than the kernel
 	// waits before it sends a second SYN.
@@ -31,78 +35,96 @@ const (
 // hostloss measures how long the loss of a worker's host has an effect.
 func hostloss(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 3, 1, func(m *many) error {
-		var silent, elsewhere []float64
-		var steps timeline
-		for range max(hostLosses, l.rounds) {
-			s, e, err := m.loseWorker(ctx, &steps)
-			if err != nil {
+		if err := m.createPlainNetworks(ctx, m.hosts[:3]); err != nil {
+			return err
+		}
+		all := &workerLosses{tasks: &subject{name: "shoal's replacements"}}
+		for _, n := range plainNetworks() {
+			all.plain = append(all.plain, &subject{name: n.title})
+		}
+		for range l.rounds {
+			if err := m.loseWorker(ctx, all); err != nil {
 				return err
 			}
-			silent, elsewhere = append(silent, s), append(elsewhere, e)
 		}
 		fmt.Printf("\nA worker's host is lost\n")
-		spread("no new connection goes to it after", silent)
-		spread("its tasks run elsewhere after", elsewhere)
-		steps.print()
+		spread("no new connection goes to it after", all.silent)
+		spread("its tasks run elsewhere after", all.elsewhere)
+		all.steps.print()
+		printTable(os.Stdout, "Time to create and start as many containers on the same engines", []string{"ms"}, append(all.plain, all.tasks))
 		return nil
 	}, "--log-level", "debug")
 }
 
-func (m *many) loseWorker(ctx context.Context, steps *timeline) (silent, elsewhere float64, err error) {
+// workerLosses has the results of all trials.
+type workerLosses struct {
+	silent, elsewhere []float64
+	steps             timeline
+	tasks             *subject
+	plain             []*subject // in the order of plainNetworks
+}
+
+// loseWorker adds one trial to all, and restores the cluster.
+func (m *many) loseWorker(ctx context.Context, all *workerLosses) error {
 	api, lost := m.apis[m.hosts[0]], m.hosts[3]
 	made, err := api.ServiceCreate(ctx, publish(webService(spreadTasks), meshPort), swarm.ServiceCreateOptions{})
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	nodes, err := api.NodeList(ctx, swarm.NodeListOptions{Filters: filters.NewArgs(filters.Arg("name", lost.Name))})
 	if err != nil || len(nodes) != 1 {
-		return 0, 0, fmt.Errorf("%d nodes are called %s: %w", len(nodes), lost.Name, err)
+		return fmt.Errorf("%d nodes are called %s: %w", len(nodes), lost.Name, err)
 	}
 	if err := testbed.Poll(ctx, convergence, func() error { return runsBut(ctx, api, "") }); err != nil {
-		return 0, 0, err
+		return err
 	}
 	_, leader, err := m.look(ctx)
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
-	calls := m.call(ctx, fmt.Sprintf("http://%s:%d/", m.hosts[0].IP, meshPort))
+	calls := m.call(ctx)
 	defer calls.end()
 
 	at := time.Now()
 	if err := lost.LinkDown(); err != nil { // otherwise its kernel would still answer
-		return 0, 0, err
+		return err
 	}
 	go func() { calls.crashed <- lost.Crash(ctx) }()
-	if err := testbed.Poll(ctx, convergence, func() error { return runsBut(ctx, api, nodes[0].ID) }); err != nil {
-		return 0, 0, err
+	if err := awaitElsewhere(ctx, api, nodes[0].ID); err != nil {
+		return err
 	}
-	elsewhere = since(at)
+	elsewhere := since(at)
 	if err := <-calls.crashed; err != nil {
-		return 0, 0, err
+		return err
 	}
 	calls.end()
-	silent = milliseconds(max(0, calls.lastLost.Sub(at)))
-	steps.add("a client sees them run", elsewhere)
-	if err := m.trace(ctx, steps, leader, nodes[0].ID, at); err != nil {
-		return 0, 0, err
+	all.silent = append(all.silent, milliseconds(max(0, calls.lastLost.Sub(at))))
+	all.elsewhere = append(all.elsewhere, elsewhere)
+	all.steps.add("a client sees them run", elsewhere)
+	r, err := m.trace(ctx, &all.steps, leader, nodes[0].ID, at)
+	if err != nil {
+		return err
+	}
+	if err := m.compareStarts(ctx, all, r); err != nil {
+		return err
 	}
 
 	if err := lost.LinkUp(); err != nil {
-		return 0, 0, err
+		return err
 	}
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return lost.StartEngine(gctx) }) // concurrently, as at a boot: each may need the other
 	g.Go(func() error { return lost.StartShoal(gctx) })
 	if err := g.Wait(); err != nil {
-		return 0, 0, err
+		return err
 	}
 	if err := m.whole(ctx, 3); err != nil {
-		return 0, 0, err
+		return err
 	}
 	if err := api.ServiceRemove(ctx, made.ID); err != nil {
-		return 0, 0, err
+		return err
 	}
-	return silent, elsewhere, testbed.Poll(ctx, convergence, func() error {
+	return testbed.Poll(ctx, convergence, func() error {
 		for _, h := range m.hosts {
 			if out := h.EngineDocker("ps", "-q"); out.Err() != nil || out.Stdout != "" {
 				return fmt.Errorf("%s still runs %q (%v)", h.Name, out.Stdout, out.Err())
@@ -110,6 +132,34 @@ func (m *many) loseWorker(ctx context.Context, steps *timeline) (silent, elsewhe
 		}
 		return nil
 	})
+}
+
+// compareStarts starts plain containers where the replacements started, while a client calls
+// the service as it did then.
+func (m *many) compareStarts(ctx context.Context, all *workerLosses, r replaced) error {
+	defer m.call(ctx).end()
+	all.tasks.samples = append(all.tasks.samples, []float64{r.took})
+	for i, n := range plainNetworks() {
+		took, err := startPlain(ctx, r.engines, n)
+		if err != nil {
+			return err
+		}
+		all.plain[i].samples = append(all.plain[i].samples, []float64{took})
+	}
+	return nil
+}
+
+// awaitElsewhere waits until all tasks run on other nodes. The interval of testbed.Poll grows
+// with the time, and would add to the result.
+func awaitElsewhere(ctx context.Context, api *client.Client, nodeID string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, convergence)
+	defer cancel()
+	for range notify.NowAndEvery(ctx, listEvery) {
+		if err = runsBut(ctx, api, nodeID); err == nil {
+			return nil
+		}
+	}
+	return errors.Join(ctx.Err(), err)
 }
 
 // runsBut returns an error unless all tasks run, none of them on the given
@@ -141,7 +191,8 @@ type callStream struct {
 	lastLost time.Time // start of the last connection that failed
 }
 
-func (m *many) call(ctx context.Context, url string) *callStream {
+func (m *many) call(ctx context.Context) *callStream {
+	url := fmt.Sprintf("http://%s:%d/", m.hosts[0].IP, meshPort)
 	ctx, cancel := context.WithCancel(ctx)
 	s := &callStream{stop: cancel, crashed: make(chan error, 1)}
 	c := m.bed.Client().HTTP()

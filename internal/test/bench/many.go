@@ -18,9 +18,10 @@ import (
 
 // many is a cluster of several hosts: managers first, then workers.
 type many struct {
-	bed   *testbed.Bed
-	hosts []*testbed.Host
-	apis  map[*testbed.Host]*client.Client
+	bed     *testbed.Bed
+	hosts   []*testbed.Host
+	apis    map[*testbed.Host]*client.Client
+	engines map[*testbed.Host]*client.Client
 }
 
 // withMany creates a cluster whose daemons have the given flags, runs an experiment on it
@@ -33,9 +34,12 @@ func withMany(ctx context.Context, l *lab, managers, workers int, run func(*many
 	if err != nil {
 		return err
 	}
-	m := &many{bed: bed, hosts: bed.Hosts(), apis: map[*testbed.Host]*client.Client{}}
+	m := &many{bed: bed, hosts: bed.Hosts(), apis: map[*testbed.Host]*client.Client{}, engines: map[*testbed.Host]*client.Client{}}
 	defer func() {
 		for _, c := range m.apis {
+			_ = c.Close()
+		}
+		for _, c := range m.engines {
 			_ = c.Close()
 		}
 		err = errors.Join(err, bed.Down(context.WithoutCancel(ctx)))
@@ -53,6 +57,9 @@ func withMany(ctx context.Context, l *lab, managers, workers int, run func(*many
 			return err
 		}
 		if m.apis[h], err = h.API(); err != nil {
+			return err
+		}
+		if m.engines[h], err = h.Engine(); err != nil {
 			return err
 		}
 		if err := m.enter(h, i < managers); err != nil {

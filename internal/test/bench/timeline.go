@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 
 	"shoal/internal/test/testbed"
 )
@@ -68,7 +69,7 @@ func loggedSteps() []loggedStep {
 
 // trace adds the steps of one loss. It reads what daemons and engines have recorded, so
 // that measuring takes no time from them.
-func (m *many) trace(ctx context.Context, t *timeline, leader *testbed.Host, lostID string, at time.Time) error {
+func (m *many) trace(ctx context.Context, t *timeline, leader *testbed.Host, lostID string, at time.Time) (r replaced, err error) {
 	for _, l := range loggedSteps() {
 		hosts := m.hosts[:3]
 		if l.leader {
@@ -78,7 +79,7 @@ func (m *many) trace(ctx context.Context, t *timeline, leader *testbed.Host, los
 		for _, h := range hosts {
 			when, err := firstLogged(h, at, l.message, lostID)
 			if err != nil {
-				return err
+				return r, err
 			}
 			if !when.IsZero() && (first.IsZero() || when.Before(first)) {
 				first = when
@@ -90,24 +91,46 @@ func (m *many) trace(ctx context.Context, t *timeline, leader *testbed.Host, los
 	}
 	tasks, err := m.apis[leader].TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("desired-state", "running"))})
 	if err != nil {
-		return err
+		return r, err
 	}
-	var planned time.Time
+	var planned, reported time.Time
 	for _, task := range tasks {
-		if task.CreatedAt.After(planned) {
-			planned = task.CreatedAt
+		if task.CreatedAt.After(at) {
+			planned, reported = later(planned, task.CreatedAt), later(reported, task.UpdatedAt)
+		}
+	}
+	last := map[events.Action]time.Time{}
+	for _, h := range m.hosts[:3] {
+		past, err := startEvents(ctx, m.engines[h], at)
+		if err != nil {
+			return r, err
+		}
+		for _, e := range past {
+			last[e.Action] = later(last[e.Action], time.Unix(0, e.TimeNano))
+			if e.Action == events.ActionStart {
+				r.engines = append(r.engines, m.engines[h])
+			}
 		}
 	}
 	t.add("its tasks have replacements", milliseconds(planned.Sub(at)))
-	last := map[events.Action]time.Time{}
-	for _, h := range m.hosts[:3] {
-		if err := lastEvents(ctx, h, at, last); err != nil {
-			return err
-		}
-	}
 	t.add("their containers are created", milliseconds(last[events.ActionCreate].Sub(at)))
 	t.add("their containers are started", milliseconds(last[events.ActionStart].Sub(at)))
-	return nil
+	t.add("the leader records that they serve", milliseconds(reported.Sub(at)))
+	r.took = milliseconds(last[events.ActionStart].Sub(planned))
+	return r, nil
+}
+
+// replaced describes the start of the lost tasks' replacements.
+type replaced struct {
+	engines []*client.Client // one entry for each container
+	took    float64          // milliseconds from the plan until the last one was started
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }
 
 // firstLogged returns when a host's daemon first logged a message with a word since a
@@ -132,13 +155,8 @@ func firstLogged(h *testbed.Host, since time.Time, message, word string) (time.T
 	return time.Time{}, lines.Err()
 }
 
-// lastEvents notes when a host's engine last created and started a container.
-func lastEvents(ctx context.Context, h *testbed.Host, since time.Time, last map[events.Action]time.Time) error {
-	engine, err := h.Engine()
-	if err != nil {
-		return err
-	}
-	defer engine.Close()
+// startEvents returns an engine's events of containers that were created or started since a time.
+func startEvents(ctx context.Context, engine *client.Client, since time.Time) (all []events.Message, err error) {
 	stamp := func(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
 	past, failed := engine.Events(ctx, events.ListOptions{
 		Since: stamp(since), Until: stamp(time.Now()),
@@ -147,14 +165,12 @@ func lastEvents(ctx context.Context, h *testbed.Host, since time.Time, last map[
 	for {
 		select {
 		case e := <-past:
-			if when := time.Unix(0, e.TimeNano); when.After(last[e.Action]) {
-				last[e.Action] = when
-			}
+			all = append(all, e)
 		case err := <-failed:
 			if errors.Is(err, io.EOF) {
-				return nil
+				return all, nil
 			}
-			return err
+			return nil, err
 		}
 	}
 }
