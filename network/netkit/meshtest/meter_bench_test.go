@@ -37,7 +37,7 @@ func BenchmarkMeter(b *testing.B) {
 							n.post("/unmetered", nil)
 						}
 					}
-					costs[count] = append(costs[count], requests(b, c.client, way.at, ln)...)
+					costs[count] = append(costs[count], requests(b, c.client, way.at, ln, 50)...)
 				}
 			}
 			with, without := quartile(costs[true]), quartile(costs[false])
@@ -56,7 +56,7 @@ func quartile(xs []float64) float64 {
 
 // requests returns what requests of 100 bytes with answers of the same size cost, in
 // nanoseconds: several averages over a hundred each.
-func requests(b *testing.B, client place, at string, ln net.Listener) (cost []float64) {
+func requests(b *testing.B, client place, at string, ln net.Listener, averages int) (cost []float64) {
 	b.Helper()
 	here, err := dial(client, "tcp", at, patient)
 	if err != nil {
@@ -71,7 +71,7 @@ func requests(b *testing.B, client place, at string, ln net.Listener) (cost []fl
 	const each = 100
 	buf := make([]byte, 100)
 	from, to := blocking(b, here), blocking(b, there)
-	for range 50 {
+	for range averages {
 		start := threadTime(b)
 		for range each {
 			for _, step := range []func() (int, error){

@@ -6,44 +6,90 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/network/netkit/nettest"
 )
 
 // BenchmarkVersions compares what requests and connections through the mesh cost by IPv4 and by IPv6, in
-// processor time of the kernel, as BenchmarkMeter does. It takes turns, and reports the lower quartiles.
+// processor time of the kernel, as BenchmarkMeter does. The same way without shoal, with routes alone ("plain")
+// and with the fewest rules that publish a port ("nat"), shows what the kernel's IPv6 costs anybody.
 func BenchmarkVersions(b *testing.B) {
 	c := newBedOf(b, ipv6, 2)
 	c.network("ing", "10.0.0.0/24", ingress)
 	one, two := c.nodes[0], c.nodes[1]
 	to := c.idle(two, "ing", "10.0.0.12/24", "to")
 	c.service("s", "ing", "10.0.0.100", 8080, "to")
-	c.sync()
-	listeners := map[version]net.Listener{ipv4: to.Listen("0.0.0.0:80"), ipv6: to.Listen("[::]:80")}
+	listeners := listenBoth(to.NS)
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	for _, way := range []struct{ name, at string }{{"by its node", two.at(8080)}, {"by the other", one.at(8080)}} {
-		for what, measure := range map[string]func(*testing.B, place, string, net.Listener) []float64{"requests": requests, "connections": connections} {
-			b.Run(way.name+"/"+what, func(b *testing.B) {
-				costs := map[version][]float64{}
-				for i := 0; b.Loop(); i++ {
-					for _, v := range []version{i%2 == 0, i%2 != 0} {
-						costs[v] = append(costs[v], measure(b, c.client, v.text(way.at), listeners[v])...)
-					}
-				}
-				four, six := quartile(costs[ipv4]), quartile(costs[ipv6])
-				b.ReportMetric(0, "ns/op")
-				b.ReportMetric(four, "ns-IPv4")
-				b.ReportMetric(six, "ns-IPv6")
-				b.ReportMetric(100*(six/four-1), "%-more")
-			})
+	for i, way := range []struct {
+		name   string
+		by     *node
+		tunnel version
+	}{{"by its node", two, ipv4}, {"by the other", one, ipv4}, {"by the other, tunnel over IPv6", one, ipv6}} {
+		for _, n := range c.nodes {
+			s := c.state(n)
+			s.Node.DataPath = way.tunnel.text(s.Node.DataPath)
+			for id, p := range s.Peers {
+				p.DataPath = way.tunnel.of(p.DataPath)
+				s.Peers[id] = p
+			}
+			n.tell(s)
 		}
+		plain, nat := newPlainWay(b, 10+10*i), newPlainWay(b, 15+10*i)
+		if way.by == one {
+			plain.addTunnel(way.tunnel)
+			nat.addTunnel(way.tunnel)
+		}
+		paths := map[string]path{"mesh": {c.client, way.by.at(8080), listeners}, "plain": plain.routed(), "nat": nat.published()}
+		b.Run(way.name+"/requests", func(b *testing.B) { compareVersions(b, paths, requests) })
+		b.Run(way.name+"/connections", func(b *testing.B) { compareVersions(b, paths, connections) })
 	}
 }
 
+// compareVersions reports medians over all turns. The speed of a shared machine changes by more than the
+// versions differ, so each turn is short, and IPv6 is compared with the IPv4 of the same turn.
+func compareVersions(b *testing.B, paths map[string]path, measure func(*testing.B, place, string, net.Listener, int) []float64) {
+	const averages = 4
+	four, more := map[string][]float64{}, map[string][]float64{}
+	for i := 0; b.Loop(); i++ {
+		for name, p := range paths {
+			cost := map[version]float64{}
+			for _, v := range []version{i%2 == 0, i%2 != 0} {
+				cost[v] = quartile(measure(b, p.client, v.text(p.at), p.listeners[v], averages))
+			}
+			four[name], more[name] = append(four[name], cost[ipv4]), append(more[name], 100*(cost[ipv6]/cost[ipv4]-1))
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	for name := range paths {
+		b.ReportMetric(median(four[name]), name+"-IPv4-ns")
+		b.ReportMetric(median(more[name]), name+"-IPv6-%-more")
+	}
+}
+
+func median(xs []float64) float64 {
+	slices.Sort(xs)
+	return xs[len(xs)/2]
+}
+
+// path is a way from a client to a server that listens on both versions.
+type path struct {
+	client    place
+	at        string
+	listeners map[version]net.Listener
+}
+
+func listenBoth(ns *nettest.NS) map[version]net.Listener {
+	return map[version]net.Listener{ipv4: ns.Listen("0.0.0.0:80"), ipv6: ns.Listen("[::]:80")}
+}
+
 // connections returns what it costs to open and reset connections, in nanoseconds: several averages.
-func connections(b *testing.B, client place, at string, ln net.Listener) (cost []float64) {
+func connections(b *testing.B, client place, at string, ln net.Listener, averages int) (cost []float64) {
 	b.Helper()
 	const each = 20
 	f, err := ln.(*net.TCPListener).File()
@@ -59,7 +105,7 @@ func connections(b *testing.B, client place, at string, ln net.Listener) (cost [
 		to, family = &unix.SockaddrInet4{Addr: target.Addr().As4(), Port: int(target.Port())}, unix.AF_INET
 	}
 	if err := client.Do(func() error {
-		for range 20 {
+		for range averages {
 			start := threadTime(b)
 			for range each {
 				here, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
