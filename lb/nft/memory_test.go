@@ -24,22 +24,49 @@ func BenchmarkMemory(b *testing.B) {
 		"both": func() *lb.Mesh { return lb.New(lb.Compile, kernel(netkit.IPv4)).WithIPv6(kernel(netkit.IPv6)) },
 	} {
 		b.Run(name, func(b *testing.B) {
-			used := func() float64 {
-				var m runtime.MemStats
-				runtime.GC()
-				runtime.ReadMemStats(&m)
-				return float64(m.HeapAlloc)
-			}
 			for b.Loop() {
-				before, m := used(), mesh()
+				before, m := heap(), mesh()
 				if err := m.Set(ctx, s); err != nil {
 					b.Fatal(err)
 				}
-				b.ReportMetric((used()-before)/(1<<20), "MiB")
+				b.ReportMetric((heap()-before)/(1<<20), "MiB")
 				if err := m.Clear(ctx); err != nil {
 					b.Fatal(err)
 				}
 			}
 		})
 	}
+}
+
+// TestKeepsNoElements: the elements of the kernel's sets are computed when they are needed. Kept, they take
+// 1,700 bytes for each of these services, and as much again once they were read back.
+func TestKeepsNoElements(t *testing.T) {
+	const services = 1000
+	s := cluster(services, 3)
+	p, before := newMesh(zap.NewNop()), heap()
+	t.Cleanup(func() { _ = p.Clear(ctx) })
+	for _, step := range []struct {
+		name string
+		do   func() error
+	}{
+		{"the first state", func() error { return p.Set(ctx, s) }},
+		{"a change", func() error { return p.Set(ctx, with(s, 7, 200)) }},
+		{"a check", func() error { _, err := p.table.Verify(); return err }},
+		{"a report", func() error { _, err := p.Differs(); return err }},
+	} {
+		if err := step.do(); err != nil {
+			t.Fatal(err)
+		}
+		if each := (heap() - before) / services; each > 1000 {
+			t.Errorf("after %s, a service takes %.0f bytes", step.name, each)
+		}
+	}
+}
+
+// heap returns the bytes in use.
+func heap() float64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
 }

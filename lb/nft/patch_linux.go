@@ -23,10 +23,11 @@ func patchable(c lb.Change) bool {
 
 func services(t lb.Table) int { return len(t.Ports) + len(t.VIPs) + len(t.Hairpins) }
 
-// patch replaces the elements of changed services in the kernel.
-func (p *Plane) patch(old, now lb.Table) error {
+// patch replaces the elements of changed services in the kernel. all is the whole new table.
+func (p *Plane) patch(old, now, all lb.Table) error {
 	del, add := contentOf(old), contentOf(now)
-	if err := p.table.Patch(netkit.Patch{Del: del.elements, Add: add.elements, Chains: add.chains(p.family, p.remember)}); err != nil {
+	change := netkit.Patch{Del: del.elements, Add: add.elements, Chains: add.chains(p.family, p.remember), Again: p.sets(all)}
+	if err := p.table.Patch(change); err != nil {
 		return fmt.Errorf("change routing mesh: %w", err)
 	}
 	return nil

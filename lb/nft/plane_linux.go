@@ -80,7 +80,9 @@ func (p *Plane) Apply(_ context.Context, c lb.Change) error {
 		err error
 	)
 	synced := p.synced
-	p.last, p.synced = &c, false
+	last := c
+	last.Old, last.New = lb.Table{}, lb.Table{} // at first, a second copy of the table
+	p.last, p.synced = &last, false
 	if synced {
 		s = staleness(old, now).except(c.Table)
 		s.dead, s.unlisted = c.Ended, c.Unlisted
@@ -93,9 +95,9 @@ func (p *Plane) Apply(_ context.Context, c lb.Change) error {
 	}
 	p.sleepers.add(asleep)
 	if synced && patchable(c) {
-		err = p.patch(old, now)
+		err = p.patch(old, now, c.Table)
 	} else {
-		err = p.load(c.Table.WithPorts(p.takes))
+		err = p.load(c.Table)
 	}
 	if err != nil {
 		return err
@@ -114,15 +116,23 @@ func (p *Plane) Apply(_ context.Context, c lb.Change) error {
 	return nil
 }
 
-// load makes the kernel's table equal to t, whatever it was before.
+// load makes the kernel's table equal to its share of t, whatever it was before.
 func (p *Plane) load(t lb.Table) error {
 	if !p.tried {
 		p.try()
 	}
-	if err := p.table.Set(ruleset(p.family, t, p.remember)); err != nil {
+	r := ruleset(p.family, t.WithPorts(p.takes), p.remember)
+	r.Again = p.sets(t)
+	if err := p.table.Set(r); err != nil {
 		return fmt.Errorf("set routing mesh: %w", err)
 	}
 	return nil
+}
+
+// sets returns a function that computes the kernel's sets for t. Their elements would take four
+// times the memory of t, which the mesh keeps anyway, and a small change needs none of them.
+func (p *Plane) sets(t lb.Table) func() []netkit.Set {
+	return func() []netkit.Set { return ruleset(p.family, t.WithPorts(p.takes), nil).Sets }
 }
 
 // allStale selects the tracked connections that contradict the last table, whatever was

@@ -18,6 +18,8 @@ type Ruleset struct {
 	Timeouts []Timeouts // that rules use
 	Sets     []Set
 	Chains   []Chain // a chain comes after those that its rules jump to
+	// Again, if set, computes Sets once more. A Table then keeps no elements between its calls.
+	Again func() []Set
 }
 
 // Set is a named set, or a map if it has Data, which is nftables.TypeVerdict for maps of
@@ -59,6 +61,8 @@ func (e Elements) Add(el Element) { e[ElementID{el.Key, el.End}] = el }
 type Patch struct {
 	Del, Add map[string]Elements
 	Chains   []Chain
+	// Again replaces that of the Ruleset, which must have one: it returns the sets after the change.
+	Again func() []Set
 }
 
 // Chain is one chain with its rules. Without a Hook, only jumps lead to it.

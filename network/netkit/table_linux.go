@@ -39,8 +39,8 @@ type Table struct {
 
 	mu   sync.Mutex
 	want *Ruleset
-	// live is what the kernel is known to have: nil if unknown, else as read, or the shape
-	// of want, which shares its maps.
+	// live is what the kernel is known to have: nil if unknown, else the shape of want, which
+	// shares its maps. Within a call, it may be what was read.
 	live *observed
 	sock *sockets
 }
@@ -55,6 +55,10 @@ func NewTable(family Family, name string, log *zap.Logger) *Table {
 func (t *Table) Set(want *Ruleset) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	defer t.forgetElements()
+	if t.live != nil {
+		t.recallElements()
+	}
 	t.want = want
 	return t.converge()
 }
@@ -66,7 +70,10 @@ func (t *Table) Patch(p Patch) error {
 	if t.want == nil {
 		return fmt.Errorf("patch nftables table %s: it was never set", t.name)
 	}
+	defer t.forgetElements()
+	t.want.Again = p.Again
 	c := &change{elems: map[string]*elementChange{}}
+	whole := t.live == nil // whether more than the change is read or written
 	for _, ch := range p.Chains {
 		if slices.ContainsFunc(t.want.Chains, func(have Chain) bool { return have.Name == ch.Name }) {
 			continue
@@ -79,11 +86,18 @@ func (t *Table) Patch(p Patch) error {
 		del, add := p.Del[s.Name], p.Add[s.Name]
 		if e := diffElements(del, add); e != nil {
 			c.elems[s.Name] = e
+			whole = whole || s.Interval
+		}
+		if p.Again != nil {
+			continue
 		}
 		for id := range del {
 			delete(s.Elements, id)
 		}
 		maps.Copy(s.Elements, add)
+	}
+	if whole || c.size() > spotCheckMax {
+		t.recallElements()
 	}
 	switch {
 	case t.live == nil:
@@ -96,7 +110,8 @@ func (t *Table) Patch(p Patch) error {
 		return err
 	}
 	if err := t.write(c, want); err != nil {
-		return t.startOver(want, err)
+		t.recallElements()
+		return t.startOver(err)
 	}
 	return nil
 }
@@ -109,15 +124,9 @@ func (t *Table) Verify() (repaired bool, err error) {
 	if t.want == nil {
 		return false, nil
 	}
-	if err := t.read(); err != nil {
+	defer t.forgetElements()
+	if c, err := t.compare(); err != nil || c.empty() {
 		return false, err
-	}
-	w, err := shape(t.want, t.family)
-	if err != nil {
-		return false, err
-	}
-	if diff(t.live, w).empty() {
-		return false, nil
 	}
 	return true, t.converge()
 }
@@ -130,14 +139,11 @@ func (t *Table) Differs() (string, error) {
 	if t.want == nil {
 		return "", nil
 	}
-	if err := t.read(); err != nil {
+	defer t.forgetElements()
+	c, err := t.compare()
+	switch {
+	case err != nil:
 		return "", err
-	}
-	want, err := shape(t.want, t.family)
-	if err != nil {
-		return "", err
-	}
-	switch c := diff(t.live, want); {
 	case c.empty():
 		return "", nil
 	case c.rebuild:
@@ -192,6 +198,7 @@ func (t *Table) kernel() *nftables.Table {
 func (t *Table) converge() error {
 	want, err := shape(t.want, t.family)
 	if err != nil {
+		t.live = nil // it is that of another ruleset
 		return err
 	}
 	if t.live == nil {
@@ -205,14 +212,18 @@ func (t *Table) converge() error {
 		return nil
 	}
 	if err := t.write(c, want); err != nil {
-		return t.startOver(want, err)
+		return t.startOver(err)
 	}
 	return nil
 }
 
 // startOver writes the whole table after a failed write: another program may have changed
 // it between our reading and our writing.
-func (t *Table) startOver(want *observed, cause error) error {
+func (t *Table) startOver(cause error) error {
+	want, err := shape(t.want, t.family)
+	if err != nil {
+		return err
+	}
 	t.log.Warn("table was changed; rewriting it", zap.String("table", t.name), zap.Error(cause))
 	if err := t.write(&change{rebuild: true}, want); err != nil {
 		t.live = nil
@@ -243,7 +254,7 @@ func (t *Table) write(c *change, want *observed) error {
 		return nil
 	}
 	for name, e := range c.elems {
-		if err := t.spotCheck(name, e, want.elems[name]); err != nil {
+		if err := t.spotCheck(name, e); err != nil {
 			t.close()
 			return fmt.Errorf("read back %s: %w", name, err)
 		}

@@ -40,6 +40,51 @@ func (t *Table) read() error {
 	return fmt.Errorf("read nftables table %s: the ruleset changes faster than it can be read", t.name)
 }
 
+// compare reads the table back and returns how it differs from want. It keeps nothing of what
+// it read: that would be a second copy of all elements.
+func (t *Table) compare() (*change, error) {
+	t.live = nil
+	t.recallElements()
+	want, err := shape(t.want, t.family)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.read(); err != nil {
+		return nil, err
+	}
+	c := diff(t.live, want)
+	if t.live = nil; c.empty() {
+		t.live = want
+	}
+	return c, nil
+}
+
+// forgetElements frees the elements of a ruleset that can compute them again.
+func (t *Table) forgetElements() {
+	if t.want.Again == nil {
+		return
+	}
+	for i := range t.want.Sets {
+		t.want.Sets[i].Elements = nil
+	}
+	if t.live != nil {
+		clear(t.live.elems)
+	}
+}
+
+// recallElements undoes forgetElements.
+func (t *Table) recallElements() {
+	if t.want.Again == nil {
+		return
+	}
+	t.want.Sets = t.want.Again()
+	if t.live != nil {
+		for _, s := range t.want.Sets {
+			t.live.elems[s.Name] = s.Elements
+		}
+	}
+}
+
 func (t *Table) observe() (*observed, error) {
 	table, conn := t.kernel(), t.sock.nft
 	if there, err := t.exists(); err != nil || !there {
@@ -82,8 +127,10 @@ func (t *Table) observe() (*observed, error) {
 }
 
 // spotCheck reads back only the elements of a change.
-func (t *Table) spotCheck(set string, e *elementChange, want Elements) error {
+func (t *Table) spotCheck(set string, e *elementChange) error {
+	added := Elements{}
 	for _, el := range e.add {
+		added.Add(el)
 		got, err := getElement(t.sock.raw, t.kernel(), set, el)
 		if err != nil {
 			return fmt.Errorf("element %x: %w", el.Key, err)
@@ -93,7 +140,7 @@ func (t *Table) spotCheck(set string, e *elementChange, want Elements) error {
 		}
 	}
 	for _, el := range e.del {
-		if _, kept := want[ElementID{el.Key, el.End}]; kept {
+		if _, kept := added[ElementID{el.Key, el.End}]; kept {
 			continue
 		}
 		// The kernel may return the end of another range.
