@@ -115,11 +115,8 @@ func kinOf(shared []lb.SharedNetwork, then []expr.Any) (netkit.Elements, []netki
 
 // baseChains returns the chains that do not depend on services.
 func baseChains(f netkit.Family, client netip.Addr) []netkit.Chain {
-	published := netkit.Join(netkit.DestLocal(), portKey(), []expr.Any{netkit.Continue(mapPorts)})
-	onAddress := netkit.Rule{
-		Why:   "ports published on this address alone",
-		Exprs: netkit.Join(netkit.DestLocal(), portKeyAt(f), []expr.Any{netkit.Continue(mapPortsAt)}),
-	}
+	// Whether an address is the host's takes a route lookup, so it is asked once.
+	toHost := netkit.Rule{Why: "the host's addresses serve published ports", Exprs: netkit.Join(netkit.DestLocal(), netkit.Goto("published"))}
 	return []netkit.Chain{
 		{Name: chainNone},
 		{Name: "kin", Rules: []netkit.Rule{{
@@ -129,6 +126,11 @@ func baseChains(f netkit.Family, client netip.Addr) []netkit.Chain {
 			Why:   "services by their virtual address",
 			Exprs: netkit.Join(netkit.FromContainer(), []expr.Any{f.Dest(netkit.Reg0), netkit.Continue(mapVIPs)}),
 		}}},
+		{Name: "published", Rules: slices.Concat(
+			[]netkit.Rule{{Why: "ports published on this address alone", Exprs: append(portKeyAt(f), netkit.Continue(mapPortsAt))}},
+			exceptLocalServices(f),
+			[]netkit.Rule{{Why: "published ports", Exprs: append(portKey(), netkit.Continue(mapPorts))}},
+		)},
 		{
 			Name: "prerouting", Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookPrerouting, Priority: prioDNAT,
 			Rules: slices.Concat(
@@ -136,21 +138,15 @@ func baseChains(f netkit.Family, client netip.Addr) []netkit.Chain {
 					{Why: "virtual addresses serve no published ports", Exprs: netkit.Join(f.DestIn(setSubnets), netkit.Goto("vip"))},
 				},
 				noLoopback(f),
-				[]netkit.Rule{onAddress},
-				exceptLocalServices(f),
-				[]netkit.Rule{{Why: "published ports", Exprs: published}},
+				[]netkit.Rule{toHost},
 			),
 		},
 		{
 			Name: "output", Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookOutput, Priority: prioDNAT,
-			Rules: slices.Concat(
-				[]netkit.Rule{
-					{Why: "virtual addresses serve no published ports", Exprs: netkit.Join(f.DestIn(setSubnets), netkit.Return())},
-					onAddress,
-				},
-				exceptLocalServices(f),
-				[]netkit.Rule{{Why: "published ports, from the host itself", Exprs: published}},
-			),
+			Rules: []netkit.Rule{
+				{Why: "virtual addresses serve no published ports", Exprs: netkit.Join(f.DestIn(setSubnets), netkit.Return())},
+				toHost,
+			},
 		},
 		{
 			Name: "postrouting", Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookPostrouting, Priority: prioSNAT,

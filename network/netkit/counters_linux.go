@@ -148,7 +148,7 @@ func (f Family) OriginalDestIn(set string, usual netip.Addr) []expr.Any {
 
 // OriginalDestWithin matches that address against a prefix.
 func OriginalDestWithin(p netip.Prefix) []expr.Any {
-	return within(FamilyOf(p.Addr()).originalDest(), p)
+	return masked(FamilyOf(p.Addr()).originalDest(), mask(p), p.Masked().Addr().AsSlice())
 }
 
 func (f Family) originalDest() expr.Any {

@@ -120,13 +120,28 @@ func (f Family) PairIn(set string) []expr.Any {
 	return []expr.Any{f.Source(Reg0), f.Dest(f.After(Reg0)), in(set, false)}
 }
 
-// within matches an address field against a prefix.
+// within matches an address field against a prefix. The kernel loads and masks four bytes without calling a
+// function, so a short prefix looks at no more, and a whole IPv6 address has no mask.
 func within(field expr.Any, p netip.Prefix) []expr.Any {
-	m := mask(p)
+	const word = 4
+	m, want := mask(p), p.Masked().Addr().AsSlice()
+	switch {
+	case p.Bits() <= 8*word:
+		first := *field.(*expr.Payload)
+		first.Len = word
+		return masked(&first, m[:word], want[:word])
+	case p.IsSingleIP():
+		return []expr.Any{field, &expr.Cmp{Op: expr.CmpOpEq, Register: Reg0, Data: want}}
+	}
+	return masked(field, m, want)
+}
+
+// masked matches some bits of a field.
+func masked(field expr.Any, mask, want []byte) []expr.Any {
 	return []expr.Any{
 		field,
-		&expr.Bitwise{SourceRegister: Reg0, DestRegister: Reg0, Len: uint32(len(m)), Mask: m, Xor: make([]byte, len(m))},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: Reg0, Data: p.Masked().Addr().AsSlice()},
+		&expr.Bitwise{SourceRegister: Reg0, DestRegister: Reg0, Len: uint32(len(mask)), Mask: mask, Xor: make([]byte, len(mask))},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: Reg0, Data: want},
 	}
 }
 

@@ -110,8 +110,6 @@ func hostOnlyRuleset(bridges []string) *netkit.Ruleset {
 			rules = append(rules, netkit.Rule{Why: why, Exprs: netkit.Join(m, netkit.Return())})
 		}
 	}
-	accept("containers", netkit.FromContainer(), netkit.ToContainer())
-	accept("other nodes", netkit.FromTunnel(), netkit.ToTunnel())
 	for _, key := range []expr.MetaKey{expr.MetaKeyIIFNAME, expr.MetaKeyOIFNAME} {
 		name := &expr.Meta{Key: key, Register: netkit.Reg0}
 		accept("the engine's own networks", engineNamed(name), []expr.Any{name, &expr.Lookup{SourceRegister: netkit.Reg0, SetName: setBridges}})
@@ -119,10 +117,26 @@ func hostOnlyRuleset(bridges []string) *netkit.Ruleset {
 	return &netkit.Ruleset{
 		Table: hostOnlyName,
 		Sets:  []netkit.Set{{Name: setBridges, Key: nftables.TypeIFName, Elements: names}},
-		Chains: []netkit.Chain{{
-			Name: "forward", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookForward, Priority: prioFilter,
-			Rules: append(rules, netkit.Rule{Why: "shoal turned on forwarding for containers alone", Exprs: netkit.Drop()}),
-		}},
+		Chains: []netkit.Chain{
+			{Name: "others", Rules: append(rules, netkit.Rule{Why: "shoal turned on forwarding for containers alone", Exprs: netkit.Drop()})},
+			{
+				Name: "forward", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookForward, Priority: prioFilter,
+				Rules: []netkit.Rule{{
+					Why:   "neither from nor to containers or other nodes",
+					Exprs: netkit.Join(notOurs(expr.MetaKeyIIFNAME), notOurs(expr.MetaKeyOIFNAME), netkit.Goto("others")),
+				}},
+			},
+		},
+	}
+}
+
+// notOurs matches interfaces that are neither a container's nor a tunnel. Every forwarded packet gets here, so
+// it copies the name once for both comparisons.
+func notOurs(name expr.MetaKey) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: name, Register: netkit.Reg0},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: netkit.Reg0, Data: []byte(netkit.IfacePrefix)},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: netkit.Reg0, Data: []byte(netkit.Tunnel)},
 	}
 }
 

@@ -66,10 +66,14 @@ func refusesQuery(f netkit.Family) []expr.Any {
 	})
 }
 
-// hasRoutingHeader matches IPv6 packets with a routing header.
+// hasRoutingHeader matches IPv6 packets with a routing header. If TCP follows the first header, there is
+// no other to search for.
 func hasRoutingHeader() []expr.Any {
 	const present = 1 // NFT_EXTHDR_F_PRESENT
+	const nextHeader = 6
 	return []expr.Any{
+		&expr.Payload{DestRegister: netkit.Reg0, Base: expr.PayloadBaseNetworkHeader, Offset: nextHeader, Len: 1},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: netkit.Reg0, Data: []byte{unix.IPPROTO_TCP}},
 		&expr.Exthdr{DestRegister: netkit.Reg0, Type: unix.IPPROTO_ROUTING, Len: 1, Flags: present, Op: expr.ExthdrOpIpv6},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: netkit.Reg0, Data: []byte{1}},
 	}

@@ -16,18 +16,15 @@ import (
 // its own by addresses that do not exist as long as the packet is here: one bit of the first byte differs,
 // which leads out of 2000::/3 and fc00::/7. Tasks see the address that stands for the node.
 
-const setReturned = "returned" // addresses that stand for this host's own
-
 // flip is the bit that differs, in the first byte.
 const flip = 0x40
 
-var returned = []netip.Prefix{netip.MustParsePrefix("6000::/3"), netip.MustParsePrefix("bc00::/7")}
-
-func ownSets(f netkit.Family) []netkit.Set {
-	if f == netkit.IPv4 {
-		return nil
+// ifReturned returns rules for packets with such an address. Two comparisons cost less than a lookup in a set.
+func ifReturned(why string, within func(netip.Prefix) []expr.Any, then []expr.Any) []netkit.Rule {
+	return []netkit.Rule{
+		{Why: why, Exprs: netkit.Join(within(netip.MustParsePrefix("6000::/3")), then)},
+		{Why: why, Exprs: netkit.Join(within(netip.MustParsePrefix("bc00::/7")), then)},
 	}
-	return []netkit.Set{{Name: setReturned, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(returned)}}
 }
 
 // ownArrive replaces the sender of what this host sent to another node and got back.
@@ -46,10 +43,7 @@ func ownLeave(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv4 {
 		return nil
 	}
-	return []netkit.Rule{{
-		Why:   "to this host by another node",
-		Exprs: netkit.Join(f.DestIn(setReturned), flipAddr(f.Dest(netkit.Reg0))),
-	}}
+	return ifReturned("to this host by another node", netkit.DestWithin, flipAddr(f.Dest(netkit.Reg0)))
 }
 
 // ownClients shows this host to its tasks with the address that stands for it.
@@ -59,10 +53,7 @@ func ownClients(f netkit.Family, node netip.Addr) []netkit.Chain {
 	}
 	return []netkit.Chain{{
 		Name: "own_clients", Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookPostrouting, Priority: prioMesh + 1,
-		Rules: []netkit.Rule{{
-			Why:   "this host is the client",
-			Exprs: netkit.Join(f.SourceIn(setReturned), netkit.SourceNAT(f.HostClient(node))),
-		}},
+		Rules: ifReturned("this host is the client", netkit.SourceWithin, netkit.SourceNAT(f.HostClient(node))),
 	}}
 }
 

@@ -77,7 +77,7 @@ func ruleset(s State, bridges []string) *netkit.Ruleset {
 	}
 	return &netkit.Ruleset{
 		Table: tableName,
-		Sets: slices.Concat(daemonSets(f, s.Daemons), ownSets(f), []netkit.Set{
+		Sets: slices.Concat(daemonSets(f, s.Daemons), []netkit.Set{
 			{Name: setSubnets, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(s.subnets(all))},
 			{Name: mapNetworks, Key: f.AddrType(), Data: nftables.TypeVerdict, Interval: true, Elements: networks},
 			{Name: mapNumbers, Key: f.AddrType(), Data: nftables.TypeMark, Interval: true, Elements: numbers},
