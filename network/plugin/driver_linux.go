@@ -68,6 +68,9 @@ func (p *Plugin) deleteNetwork(req networkRequest) (any, error) {
 type createEndpointRequest struct {
 	NetworkID, EndpointID string
 	Interface             struct{ Address, AddressIPv6, MacAddress string }
+	Options               struct {
+		IfName string `json:"com.docker.network.endpoint.ifname"`
+	}
 }
 
 func (p *Plugin) createEndpoint(req createEndpointRequest) (any, error) {
@@ -77,7 +80,7 @@ func (p *Plugin) createEndpoint(req createEndpointRequest) (any, error) {
 	}
 	n, _ := p.records.network(req.NetworkID)
 	p.pairs.remove(pairKey{n.ID, req.Interface.MacAddress})
-	e := Endpoint{NetworkID: req.NetworkID, Addr: addr, MAC: req.Interface.MacAddress}
+	e := Endpoint{NetworkID: req.NetworkID, Addr: addr, MAC: req.Interface.MacAddress, IfName: req.Options.IfName}
 	if err := e.parseIPv6(req.Interface.AddressIPv6); err != nil {
 		return nil, err
 	}
@@ -94,7 +97,7 @@ func (p *Plugin) createEndpoint(req createEndpointRequest) (any, error) {
 type endpointRequest struct{ NetworkID, EndpointID, SandboxKey string }
 
 type joinResponse struct {
-	InterfaceName         struct{ SrcName, DstPrefix string }
+	InterfaceName         struct{ SrcName, DstPrefix, DstName string }
 	Gateway               string        `json:",omitempty"`
 	GatewayIPv6           string        `json:",omitempty"`
 	StaticRoutes          []staticRoute `json:",omitempty"`
@@ -150,6 +153,7 @@ func (p *Plugin) join(req endpointRequest) (any, error) {
 	}
 	var resp joinResponse
 	resp.InterfaceName.SrcName, resp.InterfaceName.DstPrefix = netkit.PeerIface(req.EndpointID), "eth"
+	resp.InterfaceName.DstName = e.IfName
 	// Otherwise the engine adds an interface of its own for access to the outside.
 	resp.DisableGatewayService = true
 	host, out := p.routesFor(n, e, siblings)

@@ -87,6 +87,19 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
+// TestInterfaceName: the engine names a container's interface as the user asked only if the driver repeats it.
+func TestInterfaceName(t *testing.T) {
+	p := newPlugin(t, t.TempDir())
+	const ids = `"NetworkID":"e1","EndpointID":"` + endpointID + `"`
+	call(t, p, "NetworkDriver.CreateNetwork", `{"NetworkID":"e1","Options":{"com.docker.network.generic":{"com.shoal.network.id":"n1"}}}`)
+	call(t, p, "NetworkDriver.CreateEndpoint", `{`+ids+`,"Interface":{"Address":"10.0.0.7/24"},"Options":{"com.docker.network.endpoint.ifname":"back","other":[]}}`)
+	out := call(t, p, "NetworkDriver.Join", `{`+ids+`,"SandboxKey":"/ns"}`)
+	defer call(t, p, "NetworkDriver.DeleteEndpoint", `{`+ids+`}`)
+	if name, _ := out["InterfaceName"].(map[string]any); name["DstName"] != "back" {
+		t.Errorf("join: %v", out)
+	}
+}
+
 // ipv6 is the IPv6 address of the tests' containers.
 const ipv6 = "fd00::a00:7"
 

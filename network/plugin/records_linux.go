@@ -36,6 +36,7 @@ type Endpoint struct {
 	Addr      netip.Prefix
 	IPv6      netip.Addr `json:",omitzero"` // ends in Addr
 	MAC       string
+	IfName    string `json:",omitempty"` // in the container, if the user chose it
 	Sandbox   string `json:",omitempty"` // the container's namespace, once it joined
 	// Ports are those of this node that a standalone container publishes.
 	Ports []api.Port `json:",omitempty"`
