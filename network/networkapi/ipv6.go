@@ -165,7 +165,7 @@ func allHaveIPv6(v *store.View) error {
 		case !slices.Contains(n.Features, api.FeatureLabels):
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("IPv6: node %s runs an older version of shoal, whose networks have none: upgrade it first", name))
 		default:
-			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("IPv6: the kernel of node %s has none: shoal doctor says why there; or leave out --ipv6 and the subnet", name))
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("IPv6: node %s has none for containers: shoal doctor says why there; or leave out --ipv6 and the subnet", name))
 		}
 	}
 	return nil

@@ -120,7 +120,7 @@ func TestRefusedNetworks(t *testing.T) {
 		"configuration only":                                       controltest.Overlay("x", func(r *network.CreateRequest) { r.ConfigOnly = true }),
 		"configuration of another network":                         controltest.Overlay("x", func(r *network.CreateRequest) { r.ConfigFrom = &network.ConfigReference{Network: "y"} }),
 		"IPv4 cannot be disabled":                                  controltest.Overlay("x", func(r *network.CreateRequest) { r.EnableIPv4 = &no }),
-		"IPv6: the kernel of node n1 has none":                     controltest.Overlay("x", func(r *network.CreateRequest) { r.EnableIPv6 = &yes }),
+		"IPv6: node n1 has none for containers":                    controltest.Overlay("x", func(r *network.CreateRequest) { r.EnableIPv6 = &yes }),
 		"ingress network (ingress1) is already":                    controltest.Overlay("x", func(r *network.CreateRequest) { r.Ingress = true }),
 		"ingress network cannot be attachable":                     controltest.Overlay("x", func(r *network.CreateRequest) { r.Ingress, r.Attachable = true, true }),
 		"IPAM driver foo":                                          controltest.Overlay("x", func(r *network.CreateRequest) { r.IPAM = &network.IPAM{Driver: "foo"} }),
