@@ -19,12 +19,17 @@ type plainNetwork struct {
 	options     *network.CreateOptions // nil if every engine has it
 }
 
-// plainNetworks returns the least that a container can have, and what a published task has: a
-// name server and addresses of both families.
+// dualNetwork has addresses of both families, as the networks of a cluster do.
+const dualNetwork = "dual"
+
+func dualOptions() network.CreateOptions {
+	return network.CreateOptions{EnableIPv6: new(true), IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: "fd00:be::/64"}}}}
+}
+
+// plainNetworks returns networks from what a published task has to the least that a container can have.
 func plainNetworks() []plainNetwork {
-	dual := &network.CreateOptions{EnableIPv6: new(true), IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: "fd00:be::/64"}}}}
 	return []plainNetwork{
-		{"dual", "plain containers, IPv4 and IPv6", dual},
+		{dualNetwork, "plain containers, IPv4 and IPv6", new(dualOptions())},
 		{"single", "plain containers, IPv4", &network.CreateOptions{}},
 		{network.NetworkNone, "plain containers, no network", nil},
 	}

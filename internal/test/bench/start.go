@@ -60,6 +60,10 @@ func start(ctx context.Context, l *lab) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, engine.NetworkRemove(context.WithoutCancel(ctx), ownNetwork)) }()
+	if _, err := engine.NetworkCreate(ctx, dualNetwork, dualOptions()); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, engine.NetworkRemove(context.WithoutCancel(ctx), dualNetwork)) }()
 	if _, err := peer.NetworkCreate(ctx, ownNetwork, network.CreateOptions{Driver: "overlay"}); err != nil {
 		return err
 	}
@@ -88,6 +92,7 @@ func start(ctx context.Context, l *lab) (err error) {
 	own := []*subject{
 		{name: "docker run -d --network", measure: commands("--network", ownNetwork)},
 		{name: "the same by API calls", measure: calls(ownNetwork)},
+		{name: "the same with IPv6", measure: calls(dualNetwork)},
 		{name: "shoal, published", measure: service(shoal, engine, publish(webService(containers), meshPort))},
 		{name: "Docker Swarm, overlay network, not published", measure: service(peer, peer, attach(webService(containers), ownNetwork))},
 	}
