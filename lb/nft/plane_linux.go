@@ -129,8 +129,8 @@ func (p *Plane) load(t lb.Table) error {
 	return nil
 }
 
-// sets returns a function that computes the kernel's sets for t. Their elements would take four
-// times the memory of t, which the mesh keeps anyway, and a small change needs none of them.
+// sets returns a function that computes the kernel's sets for t. Their elements would take nearly
+// five times the memory of t, which the mesh keeps anyway, and a small change needs none of them.
 func (p *Plane) sets(t lb.Table) func() []netkit.Set {
 	return func() []netkit.Set { return ruleset(p.family, t.WithPorts(p.takes), nil).Sets }
 }
