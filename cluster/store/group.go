@@ -46,34 +46,76 @@ type proposal struct {
 type group struct {
 	mu      sync.Mutex
 	waiting []*proposal
-	open    int // entries that are being committed
+	size    int // of their texts
+	open    int // entries that are being committed, or gathered
+
+	committing int       // those of them that the proposer has
+	expected   int       // callers that a shared entry has just answered, and that may write again
+	gathered   sync.Cond // see complete
 }
 
 // enter reports whether a proposal may have an entry at once. Otherwise it waits for the next one.
 func (g *group) enter(p *proposal) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.expected = max(0, g.expected-1)
 	if p.alone = g.open < entriesAtOnce; p.alone {
 		g.open++
+		g.committing++
 	} else {
-		g.waiting = append(g.waiting, p)
+		g.waiting, g.size = append(g.waiting, p), g.size+len(p.text)
+	}
+	if g.complete() {
+		g.gathered.Broadcast()
 	}
 	return p.alone
+}
+
+// complete reports whether the next entry should wait no longer. It cannot overtake one that is being committed,
+// so meanwhile it waits for callers that were just answered: each of them would otherwise miss a sync.
+func (g *group) complete() bool { return g.committing == 0 || g.expected == 0 || g.size >= maxShared }
+
+// committed notes the end of an entry, before its callers are answered.
+func (g *group) committed(callers int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.committing--; callers > 1 {
+		g.expected = callers
+	}
+	g.gathered.Broadcast()
 }
 
 // next returns the proposals that share the next entry. If there are none, the caller's entry was the last.
 func (g *group) next() []*proposal {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	for !g.complete() {
+		g.gathered.Wait()
+	}
 	var shared []*proposal
-	shared, g.waiting = share(g.waiting)
-	if len(shared) == 0 {
+	if shared, g.waiting = share(g.waiting); len(shared) == 0 {
 		g.open--
+		return nil
+	}
+	g.committing++
+	for _, p := range shared {
+		g.size -= len(p.text)
 	}
 	if len(shared) == 1 {
 		shared[0].alone = true
 	}
 	return shared
+}
+
+// idle gives up the caller's place if no proposal waits, and reports whether it did.
+func (g *group) idle() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.waiting) > 0 {
+		return false
+	}
+	g.open--
+	return true
 }
 
 // leave reports whether a proposal was still waiting. It then gets into no entry.
@@ -82,7 +124,7 @@ func (g *group) leave(p *proposal) bool {
 	defer g.mu.Unlock()
 	for i, w := range g.waiting {
 		if w == p {
-			g.waiting = append(g.waiting[:i:i], g.waiting[i+1:]...)
+			g.waiting, g.size = append(g.waiting[:i:i], g.waiting[i+1:]...), g.size-len(p.text)
 			return true
 		}
 	}
@@ -122,8 +164,8 @@ func (s *Store) commit(ctx context.Context, changes []Change, text []byte) error
 	p := &proposal{ctx: ctx, changes: changes, text: text, ended: make(chan error, 1)}
 	if s.group.enter(p) {
 		err := s.proposer.Apply(ctx, s.entry(p))
-		if next := s.group.next(); len(next) > 0 {
-			go s.proposeAll(next)
+		if s.group.committed(1); !s.group.idle() {
+			go s.proposeAll()
 		}
 		return err
 	}
@@ -141,16 +183,16 @@ func (s *Store) commit(ctx context.Context, changes []Change, text []byte) error
 	return &UnknownOutcomeError{Cause: ctx.Err()}
 }
 
-// proposeAll proposes these transactions, and then those that have come meanwhile.
-func (s *Store) proposeAll(next []*proposal) {
-	for ; len(next) > 0; next = s.group.next() {
-		next = s.answerOutdated(next)
-		if len(next) == 0 {
-			continue
+// proposeAll proposes the transactions that wait, and then those that have come meanwhile.
+func (s *Store) proposeAll() {
+	for next := s.group.next(); len(next) > 0; next = s.group.next() {
+		var err error
+		if next = s.answerOutdated(next); len(next) > 0 {
+			ctx, done := whileAnyWaits(next)
+			err = s.proposer.Apply(ctx, s.entry(next...))
+			done()
 		}
-		ctx, done := whileAnyWaits(next)
-		err := s.proposer.Apply(ctx, s.entry(next...))
-		done()
+		s.group.committed(len(next))
 		if len(next) > 1 && refused(err) {
 			s.proposeEach(next)
 			continue

@@ -158,3 +158,44 @@ func TestGivenUp(t *testing.T) {
 		}
 	})
 }
+
+// TestAnsweredCallersShareAgain: while another entry is being committed, the next one waits for the callers
+// that a shared entry has just answered, and no longer than that.
+func TestAnsweredCallersShareAgain(t *testing.T) {
+	for _, returning := range []int{3, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			l, written := newSlowLog(), 0
+			var clients sync.WaitGroup
+			write := func(n int) {
+				for range n {
+					written++
+					id := fmt.Sprint("s", written)
+					clients.Go(func() {
+						if err := l.put(t.Context(), service(id, id)); err != nil {
+							t.Error(err)
+						}
+					})
+					synctest.Wait()
+				}
+			}
+			commitOldest := func() {
+				l.gate <- struct{}{}
+				synctest.Wait()
+			}
+			write(entriesAtOnce + 3)
+			commitOldest() // the three share the next entry
+			write(1)
+			commitOldest()
+			commitOldest() // they are answered, and the single one is being committed
+			write(returning)
+			if got, want := l.group.committing, map[int]int{3: 2, 1: 1}[returning]; got != want {
+				t.Errorf("%d of three have written again: %d entries are being committed, want %d", returning, got, want)
+			}
+			close(l.gate)
+			clients.Wait()
+			if l.entries != 5 {
+				t.Errorf("%d of three have written again: %d entries, want 5", returning, l.entries)
+			}
+		})
+	}
+}

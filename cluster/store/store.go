@@ -60,7 +60,9 @@ type Observer func(at time.Time, old, now api.Object)
 
 // New returns an empty store that applies its transactions locally.
 func New() *Store {
-	return &Store{now: time.Now, live: newView(), empty: newView()}
+	s := &Store{now: time.Now, live: newView(), empty: newView()}
+	s.group.gathered.L = &s.group.mu
+	return s
 }
 
 // Connect makes Update send transactions through p. It must be called at most once,
