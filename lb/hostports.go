@@ -2,6 +2,7 @@ package lb
 
 import (
 	"net/netip"
+	"slices"
 
 	"shoal/internal/api"
 )
@@ -33,6 +34,20 @@ func (v version) hostPorts(state *api.NodeState, e *api.Endpoint) (out []hostPor
 		}
 	}
 	return out
+}
+
+// HostPortsAt returns the ports in host mode that the mesh leads to the task of this node at an IPv4 address.
+func HostPortsAt(state *api.NodeState, addr netip.Addr) []api.Port {
+	for id, a := range state.Tasks {
+		e := state.Endpoints[a.Task.ServiceID]
+		if at, ok := (version{}).externalAddr(a.Task.Networks, state.Networks); !ok || at != addr || e == nil {
+			continue
+		}
+		if i := slices.IndexFunc(e.Backends, func(b api.Backend) bool { return b.TaskID == id }); i >= 0 {
+			return e.Backends[i].Ports
+		}
+	}
+	return nil
 }
 
 // externalAddr returns the address at which clients outside of a task's networks reach it: on the

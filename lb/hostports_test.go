@@ -11,7 +11,7 @@ import (
 // ownTask adds a task to the node that publishes a port in host mode, and serves.
 func ownTask(s *api.NodeState, published uint16, at ...api.Attachment) {
 	ports := []api.Port{{Protocol: "tcp", Target: 80, Published: published}}
-	s.Tasks = map[string]*api.Assignment{"own": {Task: &api.Task{Meta: api.Meta{ID: "own"}, NodeID: "n1", Networks: at}, Revision: &api.Revision{}}}
+	s.Tasks = map[string]*api.Assignment{"own": {Task: &api.Task{Meta: api.Meta{ID: "own"}, ServiceID: "own", NodeID: "n1", Networks: at}, Revision: &api.Revision{}}}
 	s.Endpoints["own"] = &api.Endpoint{ServiceID: "own", Backends: []api.Backend{
 		{TaskID: "another", NodeID: "n2", Networks: []api.Attachment{attach("web", "10.0.1.99/24")}, Ports: ports},
 		{TaskID: "own", NodeID: "n1", Networks: at, Ports: ports},
@@ -60,6 +60,19 @@ func TestHostPorts(t *testing.T) {
 				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+// TestHostPortsAt: a task's ports are found once, by the address that they lead to.
+func TestHostPortsAt(t *testing.T) {
+	s := small()
+	first, second := attach("web", "10.0.1.9/24"), attach("web", "10.0.2.9/24")
+	ownTask(s, 7000, first, second)
+	if got := HostPortsAt(s, first.Addr.Addr()); len(got) != 1 || got[0].Published != 7000 {
+		t.Errorf("first address: %v", got)
+	}
+	if got := HostPortsAt(s, second.Addr.Addr()); got != nil {
+		t.Errorf("second address: %v", got)
 	}
 }
 

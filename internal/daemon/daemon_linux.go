@@ -90,7 +90,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	figures := metrics.New(cfg.Build.Version, watched.facts)
 	monitor := watched.handler(figures)
 	journal := audit.NewCollector()
-	handler, err := httpapi.New(httpapi.Config{Journal: journal, Monitor: monitor, Node: n, Logs: n, Execs: n, Doctor: n, Published: routing.Published, Events: hub, DockerHost: cfg.DockerHost, APIAddr: cfg.APIAddr, DNS: []string{netkit.Gateway.String()}, Build: cfg.Build, Log: log, Console: func(api http.Handler) (http.Handler, error) {
+	handler, err := httpapi.New(httpapi.Config{Journal: journal, Monitor: monitor, Node: n, Logs: n, Execs: n, Doctor: n, Published: n.published(routing), Events: hub, DockerHost: cfg.DockerHost, APIAddr: cfg.APIAddr, DNS: []string{netkit.Gateway.String()}, Build: cfg.Build, Log: log, Console: func(api http.Handler) (http.Handler, error) {
 		return console.New(console.Config{API: api, Build: cfg.Build, Log: log})
 	}})
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"shoal/internal/doctor"
 	"shoal/internal/doctor/collect"
 	"shoal/internal/httpapi"
+	"shoal/lb"
 )
 
 // node answers the API's requests for this machine. Init, Join, Leave and Unlock are
@@ -156,4 +158,18 @@ func (n *node) RegistryAuth(image string) string {
 		return ""
 	}
 	return m.manager.store.View().RegistryAuth(image)
+}
+
+// published returns a function that finds the ports of this node that the mesh leads to the container at an
+// address: those of a standalone container, or a task's in host mode.
+func (n *node) published(routing *mesh) func(netip.Addr) []api.Port {
+	return func(at netip.Addr) []api.Port {
+		ports := routing.Published(at)
+		if m := n.current(); len(ports) == 0 && m != nil && m.facts != nil {
+			if s := m.facts.State(); s != nil {
+				return lb.HostPortsAt(s, at)
+			}
+		}
+		return ports
+	}
 }

@@ -15,7 +15,7 @@ import (
 	"shoal/internal/api"
 )
 
-// Standalone containers on the cluster's networks get their published ports from the mesh. The engine
+// Containers on the cluster's networks get their own published ports from the mesh. The engine
 // does not know their numbers, so its answers lack them.
 
 // showContainers adapts an answer about containers: it has the cluster's IDs of networks, and all

@@ -111,7 +111,7 @@ type Config struct {
 	APIAddr    string     // host:port of the API on the network; "" if disabled
 	DNS        []string   // DNS servers for containers on the cluster's networks
 	Build      build.Info // shoal's version
-	// Published returns the ports of this node that the mesh leads to the standalone container at an
+	// Published returns the ports of this node that the mesh leads to the container at an
 	// address; nil if there are none.
 	Published func(netip.Addr) []api.Port
 	Log       *zap.Logger

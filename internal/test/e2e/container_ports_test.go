@@ -129,6 +129,7 @@ func TestPortOnAddress(t *testing.T) {
 			}
 		}
 	}
+	shown(t, func() testbed.Result { return h.Docker("ps", "--filter", "name=own", "--format", "{{.Ports}}") }, "127.0.0.1:5433->80/tcp")
 	before := ids(t, h, "db")
 	update(t, h, "--label-add", "shoal.host-ip="+host, "db")
 	served(t, outside, url(h, "5432"), 1)
