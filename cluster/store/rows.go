@@ -170,12 +170,3 @@ func (r *rows) decode(raw []byte) (api.Object, error) {
 	}
 	return o, nil
 }
-
-func (r *rows) each(f func(api.Object) error) (err error) {
-	r.settle()
-	r.byID.Scan(func(_ string, o api.Object) bool {
-		err = f(o)
-		return err == nil
-	})
-	return err
-}

@@ -47,21 +47,18 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 		return c.n, fmt.Errorf("write snapshot: %w", err)
 	}
 	count := 0
-	for _, t := range v.tables() {
-		line := []byte(lineKind + string((*t).kind) + lineObject)
-		before := len(line)
-		err := (*t).each(func(o api.Object) (err error) {
-			if line, err = leanjson.Append(line[:before], o); err != nil {
-				return err
-			}
-			count++
+	var line []byte
+	for o := range v.Objects() {
+		var err error
+		line = append(append(append(line[:0], lineKind...), o.Kind()...), lineObject...)
+		if line, err = leanjson.Append(line, o); err == nil {
 			line = append(line, lineEnd...)
 			_, err = b.Write(line)
-			return err
-		})
+		}
 		if err != nil {
 			return c.n, fmt.Errorf("write snapshot: %w", err)
 		}
+		count++
 	}
 	if err := enc.Encode(snapshotLine{End: true, Count: count}); err != nil {
 		return c.n, fmt.Errorf("write snapshot: %w", err)

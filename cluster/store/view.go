@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strconv"
 
@@ -220,6 +221,20 @@ func (v *View) Cluster() *api.Cluster {
 func (v *View) Ingress() *api.Network {
 	n, _ := v.Networks.One(ByIngress, "true")
 	return n
+}
+
+// Objects iterates over all objects, also those that Only hides, in the order of a snapshot.
+func (v *View) Objects() iter.Seq[api.Object] {
+	return func(yield func(api.Object) bool) {
+		more := true
+		for _, t := range v.tables() {
+			(*t).settle()
+			(*t).byID.Scan(func(_ string, o api.Object) bool {
+				more = more && yield(o)
+				return more
+			})
+		}
+	}
 }
 
 // copy returns a view of the same state. The two share each table until one of them writes it.

@@ -3,7 +3,7 @@
 package datadir
 
 import (
-	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
+	"shoal/internal/api"
 )
 
 // Objects returns the cluster's objects as stored in the manager's newest
@@ -44,12 +45,18 @@ func Objects(dir, unlockKey string) ([]string, error) {
 	if err := cluster.NewRaft(cluster.RaftConfig{Dir: cluster.RaftDir(dir), Key: key}).LoadFromDisk(state); err != nil {
 		return nil, err
 	}
-	var out bytes.Buffer
-	if _, err := state.View().WriteTo(&out); err != nil {
-		return nil, err
+	var lines []string
+	for o := range state.View().Objects() {
+		line, err := json.Marshal(struct { // with the zero fields, which snapshots lack
+			Kind   api.Kind
+			Object api.Object
+		}{o.Kind(), o})
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, string(line))
 	}
-	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-	return lines[1 : len(lines)-1], nil // without the first and last line, which are no objects
+	return lines, nil
 }
 
 // Pack archives a data directory.
