@@ -4,13 +4,15 @@ import (
 	"net"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/internal/link"
 )
 
 // gaveUp reports whether a connection was closed, although what the peer sent before can
 // still be read.
 func gaveUp(c net.Conn) bool {
-	tcp, ok := c.(*net.TCPConn)
-	if !ok {
+	tcp := link.TCP(c)
+	if tcp == nil {
 		return false
 	}
 	raw, err := tcp.SyscallConn()

@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/internal/connlimit"
 	"shoal/internal/notify"
+	"shoal/internal/spool"
 )
 
 // The protocols that share the port, selected by ALPN.
@@ -175,7 +176,7 @@ func (p *Port) Run(ctx context.Context) error {
 // handshake does the TLS handshake and passes the connection to its protocol's
 // listener.
 func (p *Port) handshake(ctx context.Context, raw net.Conn, place connlimit.Place, config *tls.Config) {
-	under := &limitedConn{Conn: raw, turn: &turn{of: p.turns, keep: place.Keep}}
+	under := &limitedConn{Conn: spool.New(raw), turn: &turn{of: p.turns, keep: place.Keep}}
 	under.budget.Store(handshakeBytes)
 	conn := tls.Server(under, config)
 	under.onClose = func() {

@@ -5,13 +5,15 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/internal/link"
 )
 
 // roundTrip returns the shortest round trip that the kernel has measured on a TCP
 // connection: how busy the processes at its ends are makes no difference to that.
 func roundTrip(c net.Conn) time.Duration {
-	tcp, ok := c.(*net.TCPConn)
-	if !ok {
+	tcp := link.TCP(c)
+	if tcp == nil {
 		return 0
 	}
 	raw, err := tcp.SyscallConn()

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -48,12 +47,7 @@ func (l *raftLayer) Streams(nodeID string) (open int, shortest time.Duration, en
 	return open, shortest, s.ended.next()
 }
 
-func (a *accepted) roundTrip() time.Duration {
-	if c, ok := a.Conn.(*tls.Conn).NetConn().(*limitedConn); ok {
-		return roundTrip(c.Conn)
-	}
-	return 0
-}
+func (a *accepted) roundTrip() time.Duration { return roundTrip(a.Conn) }
 
 // Probe implements Prober.
 func (l *raftLayer) Probe(ctx context.Context, nodeID string) (refused bool, err error) {

@@ -9,7 +9,6 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/link"
-	"shoal/internal/notify"
 )
 
 // A question goes to all nodes at once, and they answer in the stream. Creating a service
@@ -47,7 +46,7 @@ func (s *Server) Ask(ctx context.Context, method string, args any, only ...strin
 		return nil, fmt.Errorf("ask %s: %w", method, err)
 	}
 	id, q := api.NewID(), &question{answers: map[string]Answer{}, waiting: map[string]*conn{}, done: make(chan struct{})}
-	frame := encode(leaderFrame{Call: &call{ID: id, Method: method, Args: raw, Inline: true}})
+	m := message{encoded: [][]byte{encode(leaderFrame{Call: &call{ID: id, Method: method, Args: raw, Inline: true}})}}
 	s.questions.add(id, q) // before the sessions are read: one that ends then answers
 	defer s.questions.remove(id)
 	asked := map[string]bool{}
@@ -67,11 +66,11 @@ func (s *Server) Ask(ctx context.Context, method string, args any, only ...strin
 		return q.answers, nil
 	}
 	for _, c := range open {
-		c.asked.add(frame)
+		c.delivery.add(m)
 	}
 	time.Sleep(min(time.Duration(len(open))*askPerNode, maxAskDelay))
 	for _, c := range open {
-		c.asked.send()
+		c.delivery.flush()
 	}
 	select {
 	case <-q.done:
@@ -181,34 +180,4 @@ func (qs *questions) drop(c *conn) {
 	for _, q := range qs.open {
 		q.put(c, Answer{Err: c.lost()})
 	}
-}
-
-// queue has encoded frames that a session sends as they are.
-type queue struct {
-	mu     sync.Mutex
-	frames [][]byte
-	ready  notify.Chan
-}
-
-// add adds a frame that is sent with the next call of send, by whomever.
-func (q *queue) add(frame []byte) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.frames = append(q.frames, frame)
-}
-
-func (q *queue) send() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if len(q.frames) > 0 {
-		q.ready.Notify()
-	}
-}
-
-func (q *queue) take() [][]byte {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	frames := q.frames
-	q.frames = nil
-	return frames
 }

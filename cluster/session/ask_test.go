@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"shoal/internal/api"
-	"shoal/internal/notify"
 )
 
 // TestAsk asks two nodes at once, of which one answers in the stream and the other, of
@@ -105,18 +104,19 @@ func TestAnswersTogether(t *testing.T) {
 
 // TestQuestionsTogether: whoever asks next while a question waits adds to its message.
 func TestQuestionsTogether(t *testing.T) {
-	q := queue{ready: notify.NewChan()}
-	q.add([]byte("ports"))
-	q.add([]byte("image"))
-	q.send()
-	<-q.ready
-	if got := q.take(); len(got) != 2 {
-		t.Errorf("the message has %q", got)
-	}
-	q.send() // by the second that asked
-	select {
-	case <-q.ready:
-		t.Error("the node is sent an empty message")
-	default:
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var d delivery
+		node := connectDelivery(t, &d)
+		d.add(message{encoded: [][]byte{[]byte("ports\n")}})
+		d.add(message{encoded: [][]byte{[]byte("image\n")}})
+		d.flush()
+		if got := <-node; got != "ports\nimage\n" {
+			t.Errorf("the message has %q", got)
+		}
+		d.flush() // by the second that asked
+		synctest.Wait()
+		if len(node) > 0 {
+			t.Errorf("the node is sent %q", <-node)
+		}
+	})
 }

@@ -95,9 +95,13 @@ const startTime = 30 * time.Second
 func (p *pending) await(ctx context.Context, f leaderFrame) (*answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
-	if err := p.conn.send(ctx, f); err != nil {
+	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	if p.conn.ctx.Err() != nil { // its calls may have been dropped already
+		return nil, p.conn.lost()
+	}
+	p.conn.send(f)
 	select {
 	case <-ctx.Done():
 		return nil, &remoteError{fmt.Sprintf("node %s did not answer in time", p.conn.nodeID), errors.Join(ctx.Err(), errdefs.ErrUnavailable)}

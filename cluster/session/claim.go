@@ -27,12 +27,9 @@ func (s *Server) renewClaim(last []byte) []byte {
 	if len(now) == 0 || bytes.Equal(now, last) {
 		return last
 	}
-	frame := encode(leaderFrame{Claim: now})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, c := range s.sessions {
-		c.asked.add(frame)
-		c.asked.send()
+	m := message{encoded: [][]byte{encode(leaderFrame{Claim: now})}}
+	for _, c := range s.all() {
+		c.delivery.send(m)
 	}
 	return now
 }

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"shoal/internal/api"
-	"shoal/internal/notify"
 )
 
 // conn is the leader's end of one node's session.
@@ -26,36 +25,35 @@ type conn struct {
 	done    chan struct{}
 
 	progress progress
-	has      *digest // see subscription
-	asked    queue
 	held     atomic.Pointer[api.HeldPorts] // nil before the node has sent its list
+	renewing atomic.Bool                   // a request to renew leases has no answer yet
 
-	woken    notify.Chan                     // something may have changed
-	beat     notify.Chan                     // a metered node has sent a heartbeat
-	own      ownNews                         // what of it is the node's own
-	reader   atomic.Pointer[reader]          // by which urgent changes are found; nil before the first state
-	judged   *reader                         // what reader was made from
-	clients  atomic.Pointer[map[string]bool] // services that clients reach through the node; nil if none
-	out      chan leaderFrame                // calls, sent between states
-	renewing atomic.Bool                     // a request to renew leases has no answer yet
+	turn    turn
+	writer  writer
+	own     ownNews                         // what has changed of the node's own part
+	reader  atomic.Pointer[reader]          // by which urgent changes are found; nil before the first state
+	judged  *reader                         // what reader was made from
+	clients atomic.Pointer[map[string]bool] // services that clients reach through the node; nil if none
+	at      atomic.Pointer[round]           // that the session has read last; nil before
+
+	told     atomic.Pointer[timing] // what the node was sent last; nil before the Welcome
+	nextBeat atomic.Int64           // by clock; 0 if the leader sends no heartbeats by itself
+	beatDue  atomic.Bool            // the next turn sends something in any case
 	delivery delivery
-	read     atomic.Uint64 // round.total when the session last read the journal; 0 before
 }
 
 func newConn(s *Server, ctx context.Context, nodeID string) *conn {
 	ctx, cancel := context.WithCancelCause(ctx)
-	c := &conn{
-		server: s, nodeID: nodeID, ctx: ctx, cancel: cancel, done: make(chan struct{}),
-		woken: notify.NewChan(), beat: notify.NewChan(), out: make(chan leaderFrame), asked: queue{ready: notify.NewChan()},
-	}
-	c.wake(ownChange{all: true})
+	c := &conn{server: s, nodeID: nodeID, ctx: ctx, cancel: cancel, done: make(chan struct{}), turn: turn{woken: true, busy: true}}
+	c.writer = writer{conn: c, sent: subscription{nodeID: nodeID, packs: &s.packs}, done: func() { s.senders.done(c) }}
+	c.own.all.all, c.delivery.fail = true, cancel
 	return c
 }
 
 // wake has the session look for changes, of which some may be the node's own.
 func (c *conn) wake(own ownChange) {
 	c.own.add(own)
-	c.woken.Notify()
+	c.server.senders.wake(c)
 }
 
 // ownNews collects changes until the session compiles.
@@ -133,24 +131,14 @@ func (c *conn) serve(w http.ResponseWriter) error {
 	if err := c.server.heartbeatMonitor.hello(c.ctx, c.nodeID, c.timing(), first.Hello); err != nil {
 		return err
 	}
-	if c.has = first.Has; first.Clients != nil {
+	if c.writer.sent.has = first.Has; first.Clients != nil {
 		c.setClients(first.Clients.Services)
 	}
-	c.delivery.Writer = s
-
-	// The first of the two to end also ends the other.
-	var g errgroup.Group
-	g.Go(func() error {
-		err := c.receive(c.ctx, &g, frames)
-		c.cancel(err)
-		return err
-	})
-	g.Go(func() error {
-		err := c.write(c.ctx)
-		c.cancel(err)
-		return err
-	})
-	return c.cause(g.Wait())
+	c.writer.begin(s)
+	defer c.delivery.end()
+	var renewals errgroup.Group
+	c.cancel(c.receive(c.ctx, &renewals, frames))
+	return c.cause(renewals.Wait())
 }
 
 // atEnd calls f when ctx ends. The function that it returns cancels that, or waits
@@ -205,7 +193,7 @@ func (c *conn) receive(ctx context.Context, g *errgroup.Group, frames *frameRead
 		}
 		switch {
 		case f.Beat && beats.metered:
-			c.beat.Notify()
+			c.heartbeat()
 		case f.Hello != nil:
 			if err := c.server.heartbeatMonitor.hello(ctx, c.nodeID, beats, f.Hello); err != nil {
 				return err
@@ -246,7 +234,7 @@ func (c *conn) compile(sent *subscription) (frames []leaderFrame, shared [][]byt
 	if sent.at != nil && sent.at.series != r.series {
 		return nil, nil, 0, 0, errReplaced
 	}
-	c.read.Store(r.total)
+	c.at.Store(r.round)
 	own, done := sent.own, false
 	if own != nil && !changed.all {
 		frames, done = advanceTasks(own, r.view, now, changed.tasks)
@@ -271,23 +259,14 @@ func (c *conn) compile(sent *subscription) (frames []leaderFrame, shared [][]byt
 		own.self = c.nodeID
 		c.reader.Store(&own)
 		if c.judged = sent.reader; r.next.Load() != nil {
-			c.woken.Notify() // a later round may have been judged by what the node needed before
+			c.server.senders.wake(c) // a later round may have been judged by what the node needed before
 		}
 	}
 	return frames, shared, r.view.Index, now.generation, nil
 }
 
 // send sends a frame between states.
-func (c *conn) send(ctx context.Context, f leaderFrame) error {
-	select {
-	case c.out <- f:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-c.ctx.Done():
-		return c.lost()
-	}
-}
+func (c *conn) send(f leaderFrame) { c.delivery.send(message{frames: []leaderFrame{f}}) }
 
 func (c *conn) lost() error {
 	return fmt.Errorf("node %s: connection lost: %w", c.nodeID, errdefs.ErrUnavailable)

@@ -24,6 +24,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/spool"
 )
 
 // taken is a response whose connection becomes a stream without any buffer.
@@ -180,4 +181,48 @@ func TestNodeThatFallsBehind(t *testing.T) {
 		}
 		r.loses(t, "more slowly than the cluster changes")
 	})
+}
+
+// connectDelivery begins a delivery, and returns each of its writes.
+func connectDelivery(t *testing.T, d *delivery) <-chan string {
+	leader, node := net.Pipe()
+	s := &stream{Conn: leader}
+	s.spool, s.spooled = spool.Begin(leader)
+	d.fail = func(err error) { t.Error(err) }
+	d.begin(s, message{})
+	t.Cleanup(func() { d.end(); _ = leader.Close() })
+	return readWrites(node)
+}
+
+// readWrites returns each write to the other end of a pipe, until that is closed.
+func readWrites(pipe net.Conn) <-chan string {
+	writes := make(chan string, 100)
+	go func() {
+		for b := make([]byte, 2*deliveryPart); ; {
+			n, err := pipe.Read(b)
+			if err != nil {
+				return
+			}
+			writes <- string(b[:n])
+		}
+	}()
+	return writes
+}
+
+// TestMessagesStayWhole: parts of any size arrive in order, and no message comes into another.
+func TestMessagesStayWhole(t *testing.T) {
+	var d delivery
+	node := connectDelivery(t, &d)
+	var want, got strings.Builder
+	for i, size := range []int{1, deliveryPart - 1, 0, deliveryPart, 3*deliveryPart + 1, 7} {
+		text := strings.Repeat(fmt.Sprint(i), size)
+		d.send(message{encoded: [][]byte{[]byte(text), []byte("\n")}, frames: []leaderFrame{{TaskGone: text}, {Beat: true}}})
+		want.WriteString(text + "\n" + string(encode(leaderFrame{TaskGone: text}, leaderFrame{Beat: true})))
+	}
+	for got.Len() < want.Len() {
+		got.WriteString(<-node)
+	}
+	if got.String() != want.String() {
+		t.Error("the node received something else")
+	}
 }

@@ -35,7 +35,8 @@ type heartbeatMonitor struct {
 	// arrived is when a node first connected to this leader that was READY before.
 	arrived    time.Time
 	checkedAll time.Time   // when all metered nodes were last probed
-	ready      notify.Chan // wakes run: there is a node that it does not know yet, or gossip has news
+	ready      notify.Chan // wakes run: gossip has news
+	joined     notify.Chan // there is a node that run does not know yet
 
 	holding bool // used by run only
 }
@@ -50,7 +51,7 @@ type reachability interface {
 }
 
 func newHeartbeatMonitor(s *store.Store, log *zap.Logger, period func() time.Duration, hosts reachability, onDown func(string)) *heartbeatMonitor {
-	return &heartbeatMonitor{store: s, log: log, period: period, hosts: hosts, onDown: onDown, signs: map[string]lastHeartbeat{}, recentlyDown: map[string]time.Time{}, ready: notify.NewChan()}
+	return &heartbeatMonitor{store: s, log: log, period: period, hosts: hosts, onDown: onDown, signs: map[string]lastHeartbeat{}, recentlyDown: map[string]time.Time{}, ready: notify.NewChan(), joined: notify.NewChan()}
 }
 
 // recordHeartbeat records that a node is alive, and how often it sends heartbeats.
@@ -64,7 +65,7 @@ func (p *heartbeatMonitor) recordHeartbeat(nodeID string, r timing) {
 	delete(p.recentlyDown, nodeID)
 	p.signs[nodeID] = lastHeartbeat{last: time.Now(), timing: r}
 	if !known || r.metered != before.metered {
-		p.ready.Notify()
+		p.joined.Notify()
 	}
 }
 
@@ -160,6 +161,12 @@ func (p *heartbeatMonitor) run(ctx context.Context) error {
 			return ctx.Err()
 		case <-timer.C:
 		case <-p.ready:
+		case <-p.joined:
+			if wait := time.Duration(p.store.View().Nodes.Len()) * joinedPerNode; wait < time.Until(due) {
+				due = time.Now().Add(wait)
+				timer.Reset(wait)
+			}
+			continue
 		}
 		if late := time.Since(due); late > maxTimerDelay {
 			// This process was suspended or got no CPU: it has received nothing,
@@ -190,6 +197,10 @@ func (p *heartbeatMonitor) run(ctx context.Context) error {
 		timer.Reset(now.next)
 	}
 }
+
+// joinedPerNode is how long a node that has connected waits for its first check, for each node of
+// the cluster: a check looks at all, and they may all be connecting.
+const joinedPerNode = 200 * time.Microsecond
 
 // resetDeadlines restarts every node's timeout.
 func (p *heartbeatMonitor) resetDeadlines() {

@@ -2,7 +2,6 @@ package session
 
 import (
 	"bytes"
-	"encoding/json"
 	"net/netip"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -26,18 +25,6 @@ type shared struct {
 	endpoints endpoints
 	// restricted are the networks on which remotes name their service.
 	restricted map[string]bool
-}
-
-// encode returns frames as they are sent.
-func encode(frames ...leaderFrame) []byte {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	for i := range frames {
-		if err := enc.Encode(&frames[i]); err != nil {
-			panic("session: " + err.Error()) // the types have no values that JSON lacks
-		}
-	}
-	return b.Bytes()
 }
 
 // advance returns what nodes need as of a view, what changed since s, and the tasks that

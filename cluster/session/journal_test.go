@@ -356,7 +356,7 @@ func TestJournal(t *testing.T) {
 			}
 			if r == nil {
 				r = &session{sent: subscription{nodeID: id, packs: &server.packs, has: before.digest()}, has: newAssembly(welcome{ClusterID: "c", DataPathPort: 4789})}
-				r.conn = conn{server: server, nodeID: id, woken: make(chan struct{}, 1)}
+				r.conn = conn{server: server, nodeID: id}
 				r.own.add(ownChange{all: true})
 				sessions[id] = r
 			}

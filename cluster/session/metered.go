@@ -71,7 +71,7 @@ func (a *awaited) missing() bool {
 // postpone reports whether all that has changed can wait for the answer to the node's next
 // heartbeat. Connection draining then does not wait for the node.
 func (w *writer) postpone() bool {
-	if !w.beats.metered || w.sent.at == nil {
+	if !w.told.Load().metered || w.sent.at == nil {
 		return false
 	}
 	end, _, now := w.server.latest() // before the node's own news: those of this round are there then

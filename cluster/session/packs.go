@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"weak"
 
 	"shoal/internal/api"
 )
@@ -32,7 +31,7 @@ const (
 // packKey names what the sessions of several nodes need of a round: its changes, or all that
 // there is.
 type packKey struct {
-	at    weak.Pointer[round] // a round keeps all later ones
+	at    uint64 // the round's number: it would keep all later ones
 	whole bool
 	section
 	networks string
@@ -121,7 +120,7 @@ func (p *packs) evict() {
 	for len(p.order) > maxPacks || p.bytes > maxPackBytes && len(p.order) > 1 {
 		p.bytes -= p.byKey[p.order[0]].size
 		delete(p.byKey, p.order[0])
-		p.order = slices.Delete(p.order, 0, 1)
+		p.order = p.order[1:]
 	}
 }
 

@@ -64,7 +64,7 @@ func (c *conn) renew(g *errgroup.Group, r *renewal) {
 	g.Go(func() error {
 		answer := &renewal{r.Number, c.server.cfg.Renew(c.ctx, c.nodeID, r.Tasks)}
 		c.renewing.Store(false)
-		_ = c.send(c.ctx, leaderFrame{Renewed: answer}) // the node asks again in its next session
+		c.send(leaderFrame{Renewed: answer}) // if the session has ended, the node asks again in its next
 		return nil
 	})
 }

@@ -14,6 +14,7 @@ type round struct {
 	// series is the same for rounds that follow each other. A replaced store begins
 	// another one.
 	series uint64
+	number uint64 // counts all since the leader began
 	// most and few are the changes in the two sections.
 	most  []change
 	few   []fewChange

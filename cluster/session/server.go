@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -88,9 +90,9 @@ type Server struct {
 	sinceBase        int       // rounds
 	packs            packs
 	tables           tables
-	turns            chan struct{} // held by sessions that compile what to send
-	progress         notify.Chan   // a node has applied something
-	blocker          string        // the node that releaseDrained found to be the furthest behind
+	senders          senders
+	progress         notify.Chan // a node has applied something
+	blocker          string      // the node that releaseDrained found to be the furthest behind
 	status           *statusWriter
 	heartbeatMonitor *heartbeatMonitor
 	usage            usageTable
@@ -106,7 +108,7 @@ func NewServer(cfg ServerConfig) *Server {
 	if cfg.Renew == nil {
 		cfg.Renew = func(context.Context, string, []string) []string { return nil }
 	}
-	return &Server{cfg: cfg, log: cfg.Log.Named("session"), sessions: map[string]*conn{}, slowdown: 1, turns: make(chan struct{}, runtime.GOMAXPROCS(0)), progress: notify.NewChan()}
+	return &Server{cfg: cfg, log: cfg.Log.Named("session"), sessions: map[string]*conn{}, slowdown: 1, senders: senders{ready: notify.NewChan()}, progress: notify.NewChan()}
 }
 
 // Run serves nodes until ctx ends, which is when this manager stops leading. Every
@@ -126,6 +128,10 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return status.run(ctx) })
 	g.Go(func() error { return p.run(ctx) })
 	g.Go(func() error { return s.watchClaim(ctx) })
+	g.Go(func() error { return s.sendHeartbeats(ctx) })
+	for range runtime.GOMAXPROCS(0) {
+		g.Go(func() error { return s.senders.run(ctx) })
+	}
 	hosts, unwatch := s.cfg.Hosts.Watch()
 	defer unwatch()
 	g.Go(func() error {
@@ -194,9 +200,8 @@ func (s *Server) refresh(v *store.View, dirty []store.Dirty, all bool) {
 	r.shared, changes, left = before.advance(v, dirty, all)
 	next := now.refresh(v, r.shared.endpoints, left, all)
 	own := ownChanges(v, dirty, all)
-	r.total = 1 // a session that has read nothing is at 0
 	if last != nil {
-		r.total = last.total
+		r.number, r.total = last.number+1, last.total
 	}
 	r.summarize(changes)
 
@@ -213,25 +218,25 @@ func (s *Server) refresh(v *store.View, dirty []store.Dirty, all bool) {
 		s.base, s.sinceBase = &snapshot{round: r.round, shared: r.shared}, 0 // the view would keep what it has
 	}
 	s.journal, s.tables = r, next // only this goroutine and releaseDrained replace them
+	var woken []*conn
 	for id, c := range s.sessions {
-		switch {
-		case all && last != nil:
+		if all && last != nil {
 			c.cancel(errReplaced)
-		case own.all:
-			c.wake(ownChange{all: true})
-		default:
-			change := own.node[id]
-			if change == nil {
-				change = &ownChange{}
-			}
-			if change.news() || next.generation != now.generation || c.needs(r.round) {
-				c.wake(*change)
-			} else {
-				c.own.add(*change)
-			}
+			continue
+		}
+		change := own.node[id]
+		if own.all {
+			change = &ownChange{all: true}
+		}
+		if change != nil {
+			c.own.add(*change)
+		}
+		if change != nil && change.news() || next.generation != now.generation || c.needs(r.round) {
+			woken = append(woken, c)
 		}
 	}
 	s.mu.Unlock()
+	s.senders.wake(woken...)
 	s.releaseDrained(v)
 }
 
@@ -246,22 +251,20 @@ func (s *Server) latest() (end, base *snapshot, now tables) {
 	return s.journal, s.base, s.tables
 }
 
-// moved reports whether there are rounds after one.
-func (s *Server) moved(at *round) bool {
-	end, _, _ := s.latest()
-	return end != nil && end.round != at
+// all returns all sessions.
+func (s *Server) all() []*conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.AppendSeq(make([]*conn, 0, len(s.sessions)), maps.Values(s.sessions))
 }
 
 // stop ends all sessions and waits for their handlers, so that none of them writes
 // in a later leadership.
 func (s *Server) stop() {
 	s.mu.Lock()
-	open := make([]*conn, 0, len(s.sessions))
-	for _, c := range s.sessions {
-		open = append(open, c)
-	}
 	s.term = nil
 	s.mu.Unlock()
+	open := s.all()
 	// All at once: nodes connect again as soon as their session ends, and what that takes
 	// of the processor would delay the end of the others.
 	for _, c := range open {
@@ -274,6 +277,7 @@ func (s *Server) stop() {
 	defer s.mu.Unlock()
 	s.journal, s.base, s.tables = nil, nil, tables{}
 	s.packs.clear()
+	s.senders.clear()
 }
 
 func (s *Server) heartbeat() time.Duration {

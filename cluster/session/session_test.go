@@ -676,15 +676,14 @@ func waitUntil(t *testing.T, what string, ok func() bool) {
 // may last for weeks.
 func TestCallLeavesNothingBehind(t *testing.T) {
 	for name, end := range map[string]func(*pending, context.CancelFunc){
-		"not even asked":  func(_ *pending, giveUp context.CancelFunc) { giveUp() },
-		"no answer":       func(p *pending, giveUp context.CancelFunc) { <-p.conn.out; giveUp() },
-		"refused":         func(p *pending, _ context.CancelFunc) { <-p.conn.out; p.answer <- refusal("no") },
-		"connection lost": func(p *pending, _ context.CancelFunc) { <-p.conn.out; close(p.answer) },
+		"no answer":       func(_ *pending, giveUp context.CancelFunc) { giveUp() },
+		"refused":         func(p *pending, _ context.CancelFunc) { p.answer <- refusal("no") },
+		"connection lost": func(p *pending, _ context.CancelFunc) { close(p.answer) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var cs calls
-				c := &conn{nodeID: "n1", ctx: t.Context(), out: make(chan leaderFrame)}
+				c := &conn{nodeID: "n1", ctx: t.Context()}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				failed := make(chan error, 1)
@@ -715,13 +714,17 @@ func TestCallLeavesNothingBehind(t *testing.T) {
 func TestAnswerCutOff(t *testing.T) {
 	var cs calls
 	session, end := context.WithCancel(t.Context())
-	c := &conn{nodeID: "n1", ctx: session, out: make(chan leaderFrame)}
+	c := &conn{nodeID: "n1", ctx: session}
+	node := connectDelivery(t, &c.delivery)
 	failed := make(chan error, 1)
 	go func() {
 		_, err := cs.do(t.Context(), c, "exec", nil, nil)
 		failed <- err
 	}()
-	asked := <-c.out
+	var asked leaderFrame
+	if err := json.Unmarshal([]byte(<-node), &asked); err != nil {
+		t.Fatal(err)
+	}
 	body := readerFunc(func([]byte) (int, error) {
 		end()
 		return 0, os.ErrDeadlineExceeded

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"shoal/internal/link"
+	"shoal/internal/spool"
 )
 
 // protocol is what nodes ask for in the Upgrade header: the connection itself is then the
@@ -26,6 +27,9 @@ var past = time.Unix(1, 0)
 type stream struct {
 	io.Reader
 	net.Conn
+	// What is written to spooled waits in spool.
+	spooled io.Writer
+	spool   *spool.Conn
 }
 
 func (s *stream) Read(p []byte) (int, error) { return s.Reader.Read(p) }
@@ -50,12 +54,13 @@ func hijack(w http.ResponseWriter) (*stream, error) {
 	link.NoKeepAlive(conn)
 	// Read past the HTTP server's buffer, which costs each message, and memory for each node.
 	early, _ := rw.Reader.Peek(rw.Reader.Buffered()) // of that size it cannot fail
-	s := &stream{io.MultiReader(bytes.NewReader(slices.Clone(early)), conn), conn}
+	s := &stream{Reader: io.MultiReader(bytes.NewReader(slices.Clone(early)), conn), Conn: conn}
 	_, err = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+protocol+"\r\n\r\n")
 	if err != nil {
 		_ = s.Close()
 		return nil, fmt.Errorf("open session: %w", err)
 	}
+	s.spool, s.spooled = spool.Begin(conn)
 	return s, nil
 }
 

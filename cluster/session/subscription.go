@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"strings"
-	"weak"
 
 	"shoal/internal/api"
 )
@@ -89,7 +88,7 @@ func (s *subscription) resumes(to *snapshot, own *api.NodeState) bool {
 func (s *subscription) pack(at *round, part section) (key packKey, all *reader, some bool) {
 	all = new(*s.reader)
 	all.home = ""
-	key = packKey{at: weak.Make(at), whole: s.at == nil, section: part, networks: s.networks}
+	key = packKey{at: at.number, whole: s.at == nil, section: part, networks: s.networks}
 	if part.few {
 		if len(at.large) == 0 {
 			return key, all, false

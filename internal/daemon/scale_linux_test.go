@@ -278,6 +278,10 @@ func processorTime() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
+// scaleRepeats is how often small changes are made. Their mean counts: heartbeats come in bursts,
+// which only some of the changes meet.
+const scaleRepeats = 20
+
 // measure runs a scenario, prints its line, and returns the leader's processor time in
 // milliseconds, without what it takes when idle.
 func (b *scaleBench) measure(name string) float64 {
@@ -295,7 +299,7 @@ func (b *scaleBench) measure(name string) float64 {
 		after := b.workers(scaleCommand{Converge: true})
 		wall := max(after.Quiet.Sub(began), 0)
 		all = append(all, cost{
-			cpu:  max(0, (processorTime()-spent).Seconds()-b.idle*time.Since(began).Seconds()) * 1e3,
+			cpu:  ((processorTime() - spent).Seconds() - b.idle*time.Since(began).Seconds()) * 1e3,
 			wall: wall.Seconds() * 1e3, bytes: float64(after.Bytes-before.Bytes) / float64(b.nodes),
 		})
 	}
@@ -311,20 +315,20 @@ func (b *scaleBench) measure(name string) float64 {
 		if name == "local" {
 			b.image, _, _ = strings.Cut(b.image, "@")
 		}
-		for i := range 5 {
+		for i := range scaleRepeats {
 			want := b.running.Load() + 1
 			once(func() { b.create(fmt.Sprint("one-", time.Now().UnixNano()+int64(i)), 1, b.publish) }, func() bool { return b.running.Load() >= want })
 		}
 	case "record":
 		conns := b.connectRecords()
-		for range 5 {
+		for range scaleRepeats {
 			once(func() { b.sendRecords(conns) }, func() bool { return true })
 		}
 		for _, c := range conns {
 			_ = c.Close()
 		}
 	case "crash":
-		for range 5 {
+		for range scaleRepeats {
 			want := b.started.Load() + 1
 			once(func() { b.workers(scaleCommand{Fail: b.victim()}) }, func() bool { return b.started.Load() >= want })
 		}
@@ -355,17 +359,20 @@ func (b *scaleBench) measure(name string) float64 {
 	default:
 		b.t.Fatalf("no scenario %q", name)
 	}
-	slices.SortFunc(all, func(x, y cost) int { return int(x.cpu*1e3 - y.cpu*1e3) })
-	median := all[len(all)/2]
+	var mean cost
+	for _, c := range all {
+		n := float64(len(all))
+		mean = cost{mean.cpu + c.cpu/n, mean.wall + c.wall/n, mean.bytes + c.bytes/n}
+	}
 	runtime.GC()
 	heapProfile("leader", name)
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	fmt.Printf("scenario=%s nodes=%d tasks=%d cpu_ms=%.1f wall_ms=%.0f bytes_per_node=%.0f heap_mb=%d\n",
-		name, b.nodes, b.running.Load(), median.cpu, median.wall, median.bytes, m.HeapAlloc>>20)
+		name, b.nodes, b.running.Load(), mean.cpu, mean.wall, mean.bytes, m.HeapAlloc>>20)
 	fmt.Printf("state after=%s peak_mb=%d live_peak_mb=%d raft_log_mb=%d snapshots_mb=%d\n", name, peakMemory()>>20, b.live>>20,
 		filesSize(filepath.Join(b.dir, "m1", "raft", "*.db"))>>20, filesSize(filepath.Join(b.dir, "m1", "raft", "snapshots", "*"))>>20)
-	return median.cpu
+	return mean.cpu
 }
 
 // watchHeap notes the most that is in use until stop, and writes what it is.

@@ -1,0 +1,102 @@
+package session
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"shoal/internal/api"
+	"shoal/internal/spool"
+)
+
+// begin begins a node's session without a handler, and returns what the node reads after the Welcome.
+func (r *journalRig) begin(id string, reads bool) <-chan string {
+	c := newConn(r.server, r.t.Context(), id)
+	r.server.sessions[id] = c
+	leader, node := net.Pipe()
+	s := &stream{Conn: leader}
+	s.spool, s.spooled = spool.Begin(leader)
+	r.t.Cleanup(func() { _ = leader.Close(); c.delivery.end() })
+	c.writer.begin(s)
+	if !reads {
+		return nil
+	}
+	writes := readWrites(node)
+	if got := <-writes; !strings.HasPrefix(got, `{"Welcome"`) {
+		r.t.Fatalf("the session begins with %q", got)
+	}
+	return writes
+}
+
+// rename changes something that all nodes have to hear of at once.
+func (r *journalRig) rename(hostname string) {
+	n := &api.Node{Meta: api.Meta{ID: "n3"}}
+	n.Description.Hostname = hostname
+	r.put(n)
+}
+
+var betweenBeats = timing{period: defaultHeartbeat}.interval()
+
+// TestStuckNodesDelayNobody: one sender serves a node that reads beside many that do not.
+func TestStuckNodesDelayNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newJournalRig(t)
+		for i := range 10 {
+			r.put(&api.Node{Meta: api.Meta{ID: nodeName(i)}})
+			r.begin(nodeName(i), false)
+		}
+		node, began := r.begin("n1", true), time.Now()
+		background(t, r.server.senders.run)
+		<-node
+		for i := range 5 {
+			r.rename(fmt.Sprint("host", i))
+			if got := <-node; !strings.Contains(got, fmt.Sprint("host", i)) || time.Since(began) > 0 {
+				t.Fatalf("after %s: %q", time.Since(began), got)
+			}
+		}
+		synctest.Wait()
+		if d := &r.server.sessions[nodeName(0)].delivery; len(d.queue) > 1 {
+			t.Errorf("%d states wait for a node that does not read", len(d.queue))
+		}
+	})
+}
+
+// TestHeartbeatsWaitForNoState: here no sender ever gets to the session.
+func TestHeartbeatsWaitForNoState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newJournalRig(t)
+		node := r.begin("n1", true)
+		background(t, r.server.sendHeartbeats)
+		for _, intervals := range []time.Duration{2, 1, 1} {
+			last := time.Now()
+			if got := <-node; got != string(leaderBeat.encoded[0]) || time.Since(last) != intervals*betweenBeats {
+				t.Fatalf("after %s: %q", time.Since(last), got)
+			}
+		}
+	})
+}
+
+// TestStateCountsAsHeartbeat: a node that hears of changes needs none, until they end.
+func TestStateCountsAsHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newJournalRig(t)
+		node := r.begin("n1", true)
+		background(t, r.server.senders.run)
+		background(t, r.server.sendHeartbeats)
+		<-node
+		for i := range 10 {
+			time.Sleep(betweenBeats * 3 / 4)
+			r.rename(fmt.Sprint("host", i))
+			if got := <-node; !strings.Contains(got, fmt.Sprint("host", i)) {
+				t.Fatalf("instead of change %d: %q", i, got)
+			}
+		}
+		last := time.Now()
+		if got := <-node; got != string(leaderBeat.encoded[0]) || time.Since(last) > 2*betweenBeats {
+			t.Errorf("after %s: %q", time.Since(last), got)
+		}
+	})
+}
