@@ -290,9 +290,7 @@ func (b *scaleBench) measure(name string) float64 {
 	var all []cost
 	once := func(do func(), done func() bool) {
 		b.t.Helper()
-		before := b.workers(scaleCommand{Converge: name != "join", Profile: name})
-		defer profile("leader", name)()
-		defer b.watchHeap(name)()
+		before := b.workers(scaleCommand{Converge: name != "join"})
 		began, spent := time.Now(), processorTime()
 		do()
 		b.until(name, done)
@@ -304,6 +302,8 @@ func (b *scaleBench) measure(name string) float64 {
 		})
 	}
 	connected := func() bool { return len(b.leader.sessions.Connected()) >= b.nodes }
+	b.workers(scaleCommand{Profile: name})
+	stopProfile, stopWatching := profile("leader", name), b.watchHeap(name)
 	switch name {
 	case "join":
 		once(func() { b.workers(scaleCommand{Start: b.nodes}) }, connected)
@@ -359,6 +359,8 @@ func (b *scaleBench) measure(name string) float64 {
 	default:
 		b.t.Fatalf("no scenario %q", name)
 	}
+	stopProfile()
+	stopWatching()
 	var mean cost
 	for _, c := range all {
 		n := float64(len(all))
