@@ -2,17 +2,44 @@ package session
 
 import (
 	"slices"
+	"strings"
+	"unique"
 
 	"shoal/internal/api"
 )
 
 // reader is a node that reads the journal, or all nodes that share a pack.
 type reader struct {
-	self     string                  // the node, whose own objects are left out; "" for a pack, which has them
-	home     string                  // the node, which knows all backends that it runs; "" for a pack
-	networks map[string]*api.Network // that the node has
-	group    uint32                  // see subset.go
-	clients  map[string]bool         // services that clients reach through the node, by ID
+	self     string          // the node, whose own objects are left out; "" for a pack, which has them
+	home     string          // the node, which knows all backends that it runs; "" for a pack
+	networks networkSet      // that the node has
+	group    uint32          // see subset.go
+	clients  map[string]bool // services that clients reach through the node, by ID
+}
+
+// networkSet has the IDs of networks. Each change is compared with that of every node, so it is small.
+type networkSet struct {
+	ingress string   // "" if there is none
+	others  []string // sorted
+	key     unique.Handle[string]
+}
+
+func newNetworkSet(networks map[string]*api.Network) (s networkSet) {
+	for id, n := range networks {
+		if n.Spec.Ingress {
+			s.ingress = id
+		} else {
+			s.others = append(s.others, id)
+		}
+	}
+	slices.Sort(s.others)
+	s.key = unique.Make(s.ingress + " " + strings.Join(s.others, " "))
+	return s
+}
+
+func (s *networkSet) hasOther(id string) bool {
+	_, ok := slices.BinarySearch(s.others, id)
+	return ok
 }
 
 // audience selects the nodes that need an object. The zero audience is none.
@@ -29,15 +56,12 @@ func (a *audience) includes(r *reader) bool {
 
 // on reports whether a node is on one of the networks.
 func (a *audience) on(r *reader) bool {
-	return slices.ContainsFunc(a.networks, func(id string) bool { return r.networks[id] != nil })
+	return slices.Contains(a.networks, r.networks.ingress) || a.near(r)
 }
 
 // near reports whether a node is on one of the networks besides ingress, which all have.
 func (a *audience) near(r *reader) bool {
-	return slices.ContainsFunc(a.networks, func(id string) bool {
-		n := r.networks[id]
-		return n != nil && !n.Spec.Ingress
-	})
+	return len(r.networks.others) > 0 && slices.ContainsFunc(a.networks, r.networks.hasOther)
 }
 
 // item is a peer, a remote task or a backend.

@@ -253,7 +253,11 @@ func (c *conn) compile(sent *subscription) (frames []leaderFrame, shared [][]byt
 		// All that begin for a while begin with the same round, and go on from there.
 		shared = sent.catchUp(base, own, clients)
 	}
-	shared = append(shared, sent.catchUp(r, own, clients)...)
+	if more := sent.catchUp(r, own, clients); shared == nil {
+		shared = more
+	} else {
+		shared = append(shared, more...)
+	}
 	if c.judged != sent.reader {
 		own := *sent.reader
 		own.self = c.nodeID

@@ -21,10 +21,12 @@ import (
 // maxBehind bounds the changes that come while a node reads what it was sent, in bytes.
 var maxBehind uint64 = 64 << 20
 
-// message is frames that no others may come between: encoded ones, then the rest.
+// message is frames that no others may come between: encoded ones, then the rest, then a commit
+// unless that is zero.
 type message struct {
 	encoded [][]byte
 	frames  []leaderFrame
+	commit  commit
 	taken   func() // if set, it is called when the last frame is on its way
 }
 
@@ -150,6 +152,9 @@ func (d *delivery) fill(b *bytes.Buffer) (some bool) {
 		case len(m.frames) > 0:
 			encodeTo(b, &m.frames[0])
 			m.frames = m.frames[1:]
+		case m.commit.Number > 0:
+			b.Write(m.commit.appendFrame(b.AvailableBuffer()))
+			m.commit = commit{}
 		case m.taken != nil:
 			m.taken()
 			m.taken = nil

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"strconv"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -133,6 +134,16 @@ type commit struct {
 	Number uint64
 	// Quiet commits remove no backend, and need no acknowledgment.
 	Quiet bool `json:",omitempty"`
+}
+
+// appendFrame appends the commit as encode would, which takes longer than all the rest of a small change.
+func (c commit) appendFrame(b []byte) []byte {
+	b = strconv.AppendUint(append(b, `{"Commit":{"Index":`...), c.Index, 10)
+	b = strconv.AppendUint(append(b, `,"Number":`...), c.Number, 10)
+	if c.Quiet {
+		b = append(b, `,"Quiet":true`...)
+	}
+	return append(b, "}}\n"...)
 }
 
 // call asks the node to run a method and to send the output in a request to

@@ -70,11 +70,18 @@ func grace(period time.Duration, nodes int) time.Duration {
 
 // timing returns how often this session should send heartbeats.
 func (c *conn) timing() timing {
-	t := timingOf(c.server.cfg.Store.View(), c.nodeID, c.server.heartbeat())
-	c.server.mu.Lock()
-	defer c.server.mu.Unlock()
-	if c.server.slowdown > 1 && !t.metered {
-		t.longer = t.interval() * time.Duration(c.server.slowdown)
+	return c.server.slowed(timingOf(c.server.cfg.Store.View(), c.nodeID, c.server.heartbeat()))
+}
+
+// slowed returns a timing for the present number of sessions.
+func (s *Server) slowed(t timing) timing {
+	if n := s.slowdown.Load(); n > 1 && !t.metered {
+		t.longer = t.interval() * time.Duration(n)
 	}
 	return t
+}
+
+// countSessions adapts the heartbeats to their number. The caller holds s.mu.
+func (s *Server) countSessions() {
+	s.slowdown.Store(int64(slowdown(max(1, int(s.slowdown.Load())), len(s.sessions))))
 }

@@ -154,7 +154,7 @@ func squeeze(shared [][]byte, frames []leaderFrame) (out [][]byte) {
 }
 
 // unpackable is how those frames of a state begin that nodes do not look for in a pack.
-var unpackable = []string{`{"Packed":`, `{"Resume":`, `{"Heartbeat":`, `{"Commit":`}
+var unpackable = []string{`{"Packed":`, `{"Resume":`, `{"Heartbeat":`}
 
 // checkMetered has gossip probe all metered nodes if one of them is late, or has no session with
 // this leader yet: nothing else would show that several are lost together. It returns when to

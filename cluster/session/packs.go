@@ -6,12 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
-	"strings"
 	"sync"
-
-	"shoal/internal/api"
+	"unique"
 )
 
 // Most nodes need the same of the journal: what was sent to all of them is compressed
@@ -34,8 +30,10 @@ type packKey struct {
 	at    uint64 // the round's number: it would keep all later ones
 	whole bool
 	section
-	networks string
-	subset   string // in the section of what few need: which backends of large services
+	networks unique.Handle[string]
+	// In the section of what few need, these say which backends of large services.
+	group   uint32
+	clients string
 }
 
 // packs are the latest packs.
@@ -178,9 +176,4 @@ func unpack(data []byte, add func(*leaderFrame)) error {
 		}
 		add(&f)
 	}
-}
-
-// networksKey names a set of networks.
-func networksKey(networks map[string]*api.Network) string {
-	return strings.Join(slices.Sorted(maps.Keys(networks)), " ")
 }

@@ -140,10 +140,8 @@ func (s shared) remotesOf(r *reader, f func(id string, i *item)) {
 		f(id, i)
 	}
 	s.remotesOn("", visit)
-	for id, n := range r.networks {
-		if !n.Spec.Ingress {
-			s.remotesOn(id, visit)
-		}
+	for _, id := range r.networks.others {
+		s.remotesOn(id, visit)
 	}
 }
 
@@ -155,8 +153,8 @@ func (s shared) remotesOfBoth(a, b *reader) map[string]*item {
 		s.remotesOn("", add)
 	}
 	for _, of := range [][2]*reader{{a, b}, {b, a}} {
-		for id, n := range of[0].networks {
-			if other := of[1].networks[id]; !n.Spec.Ingress && (other == nil || other.Spec.Ingress) {
+		for _, id := range of[0].networks.others {
+			if !of[1].networks.hasOther(id) {
 				s.remotesOn(id, add)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -83,11 +84,11 @@ type Server struct {
 	mu               sync.Mutex
 	term             context.Context // of the current Run; nil while not leading
 	sessions         map[string]*conn
-	slowdown         int       // of heartbeats
-	opened           int       // sessions since the last round
-	journal          *snapshot // the latest; nil until the store was read
-	base             *snapshot // that new sessions begin with
-	sinceBase        int       // rounds
+	slowdown         atomic.Int64 // of heartbeats
+	opened           int          // sessions since the last round
+	journal          *snapshot    // the latest; nil until the store was read
+	base             *snapshot    // that new sessions begin with
+	sinceBase        int          // rounds
 	packs            packs
 	tables           tables
 	senders          senders
@@ -108,7 +109,7 @@ func NewServer(cfg ServerConfig) *Server {
 	if cfg.Renew == nil {
 		cfg.Renew = func(context.Context, string, []string) []string { return nil }
 	}
-	return &Server{cfg: cfg, log: cfg.Log.Named("session"), sessions: map[string]*conn{}, slowdown: 1, senders: senders{ready: notify.NewChan()}, progress: notify.NewChan()}
+	return &Server{cfg: cfg, log: cfg.Log.Named("session"), sessions: map[string]*conn{}, senders: senders{ready: notify.NewChan()}, progress: notify.NewChan()}
 }
 
 // Run serves nodes until ctx ends, which is when this manager stops leading. Every
@@ -338,7 +339,7 @@ func (s *Server) open(ctx context.Context, nodeID string) (*conn, error) {
 			c.onClose = func() { stop() }
 			s.sessions[nodeID] = c
 			s.opened++
-			s.slowdown = slowdown(s.slowdown, len(s.sessions))
+			s.countSessions()
 			s.mu.Unlock()
 			return c, nil
 		}
@@ -362,7 +363,7 @@ func (s *Server) close(c *conn) {
 	s.mu.Lock()
 	if s.sessions[c.nodeID] == c {
 		delete(s.sessions, c.nodeID)
-		s.slowdown = slowdown(s.slowdown, len(s.sessions))
+		s.countSessions()
 	}
 	s.mu.Unlock()
 	s.progress.Notify()

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"fmt"
 	"maps"
 	"strings"
 
@@ -17,23 +16,24 @@ type subscription struct {
 	packs  *packs
 	has    *digest // what the node had before this session; nil if nothing
 
-	reader   *reader // as of the last round; nil before it
-	networks string  // the reader's, as a key
+	reader *reader // as of the last round; nil before it
 }
 
 // catchUp returns the frames that bring the node to a later round. own is its part as of
 // that round, and clients are the services that clients reach through it.
 func (s *subscription) catchUp(to *snapshot, own *api.NodeState, clients map[string]bool) (out [][]byte) {
 	send := func(data []byte) { out = append(out, data) }
-	before := s.reader
-	now := &reader{home: s.nodeID, networks: own.Networks, group: subsetHash(s.nodeID), clients: clients}
+	before, now := s.reader, s.reader
+	if own != s.own || !maps.Equal(clients, before.clients) {
+		now = &reader{home: s.nodeID, networks: newNetworkSet(own.Networks), group: subsetHash(s.nodeID), clients: clients}
+	}
 	if s.at == nil {
-		s.read(now)
+		s.reader = now
 		if s.resumes(to, own) {
 			out = [][]byte{encode(leaderFrame{Resume: true})}
 		} else {
 			for _, part := range []section{{}, {few: true}} {
-				out = append(out, s.shared(to.round, part, to.begin)...)
+				out = s.shared(out, to.round, part, to.begin)
 			}
 			s.ownBackends(to, own, send)
 		}
@@ -42,7 +42,7 @@ func (s *subscription) catchUp(to *snapshot, own *api.NodeState, clients map[str
 		for at := s.at; at != to.round; {
 			at = at.next.Load()
 			for _, part := range []section{{}, {few: true}} {
-				out = append(out, s.shared(at, part, at.follow)...)
+				out = s.shared(out, at, part, at.follow)
 			}
 			for _, c := range at.homes[s.nodeID] {
 				c.send(c.was != nil, c.is != nil, send)
@@ -53,7 +53,7 @@ func (s *subscription) catchUp(to *snapshot, own *api.NodeState, clients map[str
 			s.ownBackends(to, own, send)
 		}
 		if !before.like(now) {
-			s.read(now)
+			s.reader = now
 			to.move(before, now, send)
 		}
 	}
@@ -61,11 +61,9 @@ func (s *subscription) catchUp(to *snapshot, own *api.NodeState, clients map[str
 	return out
 }
 
-func (s *subscription) read(r *reader) { s.reader, s.networks = r, networksKey(r.networks) }
-
 // like reports whether both readers need the same.
 func (r *reader) like(o *reader) bool {
-	return maps.EqualFunc(r.networks, o.networks, func(a, b *api.Network) bool { return a.Spec.Ingress == b.Spec.Ingress }) && maps.Equal(r.clients, o.clients)
+	return r == o || r.networks.key == o.networks.key && maps.Equal(r.clients, o.clients)
 }
 
 // resumes reports whether the node has all that a session would begin with.
@@ -75,41 +73,45 @@ func (s *subscription) resumes(to *snapshot, own *api.NodeState) bool {
 	}
 	var d digest
 	for _, part := range []section{{}, {few: true}} {
-		if key, r, some := s.pack(to.round, part); some {
-			d.join(s.packs.digest(key, func(send func([]byte)) { to.begin(r, part, send) }))
+		if key, some := s.pack(to.round, part); some {
+			d.join(s.packs.digest(key, func(send func([]byte)) { to.begin(s.all(to.round), part, send) }))
 		}
 	}
 	s.ownBackends(to, own, d.add)
 	return *s.has == d
 }
 
-// pack returns the key of a section for the node, and what all nodes with that key read. some
-// is false if there is nothing in it.
-func (s *subscription) pack(at *round, part section) (key packKey, all *reader, some bool) {
-	all = new(*s.reader)
-	all.home = ""
-	key = packKey{at: at.number, whole: s.at == nil, section: part, networks: s.networks}
-	if part.few {
-		if len(at.large) == 0 {
-			return key, all, false
-		}
-		all.group &= 1<<at.level - 1
-		key.subset = fmt.Sprint(all.group, " ", strings.Join(all.largeClients(at.large), " "))
+// pack returns the key of a section for the node. some is false if there is nothing in it.
+func (s *subscription) pack(at *round, part section) (key packKey, some bool) {
+	key = packKey{at: at.number, whole: s.at == nil, section: part, networks: s.reader.networks.key}
+	if !part.few {
+		return key, key.whole || len(at.most) > 0
 	}
-	return key, all, true
+	if len(at.large) == 0 || !key.whole && len(at.few) == 0 {
+		return key, false
+	}
+	key.group, key.clients = s.reader.groupAt(at), strings.Join(s.reader.largeClients(at.large), " ")
+	return key, true
 }
 
-// shared returns what read sends of a section. It is read and compressed once for all nodes that
+// all returns what all nodes read that share the packs of a round with this one.
+func (s *subscription) all(at *round) *reader {
+	all := *s.reader
+	all.home, all.group = "", all.groupAt(at)
+	return &all
+}
+
+// shared adds what read sends of a section. It is read and compressed once for all nodes that
 // need the same.
-func (s *subscription) shared(at *round, part section, read func(r *reader, part section, send func([]byte))) (out [][]byte) {
-	key, all, some := s.pack(at, part)
+func (s *subscription) shared(out [][]byte, at *round, part section, read func(r *reader, part section, send func([]byte))) [][]byte {
+	key, some := s.pack(at, part)
 	if !some {
-		return nil
-	}
-	return s.packs.get(key, func() (out [][]byte) {
-		read(all, part, func(data []byte) { out = append(out, data) })
 		return out
-	})
+	}
+	return append(out, s.packs.get(key, func() (out [][]byte) {
+		read(s.all(at), part, func(data []byte) { out = append(out, data) })
+		return out
+	})...)
 }
 
 // ownBackends sends the backends that the node runs and that its packs lack.
@@ -117,7 +119,7 @@ func (s *subscription) ownBackends(to *snapshot, own *api.NodeState, send func([
 	if len(to.large) == 0 {
 		return
 	}
-	_, all, _ := s.pack(to.round, section{few: true})
+	all := s.all(to.round)
 	for id, a := range own.Tasks {
 		e := to.shared.endpoints.get(a.Task.ServiceID)
 		if !e.neededBy(s.reader) || e.to.near(s.reader) {

@@ -101,6 +101,9 @@ func (r *reader) reachable(service string) bool { return r.clients[service] || r
 // in reports whether a node is in a subset.
 func (r *reader) in(hash uint32, level uint8) bool { return (hash^r.group)&(1<<level-1) == 0 }
 
+// groupAt returns as much of a node's group as makes a difference in a round.
+func (r *reader) groupAt(at *round) uint32 { return r.group & (1<<at.level - 1) }
+
 // largeClients returns those large services that clients reach through the node.
 func (r *reader) largeClients(large []string) []string {
 	if len(r.clients) == 0 {

@@ -7,6 +7,7 @@ import "shoal/internal/api"
 type writer struct {
 	*conn
 	sent    subscription
+	beats   timing // apart from the size of the cluster
 	commits uint64
 	// acknowledged is the generation that the node was last asked to acknowledge.
 	acknowledged uint64
@@ -43,7 +44,7 @@ func (w *writer) write() {
 		w.cancel(err)
 		return
 	}
-	if len(m.frames)+len(m.encoded) == 0 {
+	if m.commit.Number == 0 {
 		if !beat {
 			w.done()
 			return
@@ -57,13 +58,16 @@ func (w *writer) write() {
 
 // next returns the frames that bring the node to the latest round.
 func (w *writer) next() (message, error) {
-	first := w.sent.at == nil
+	first, own := w.sent.at == nil, w.sent.own
 	frames, shared, index, generation, err := w.compile(&w.sent)
 	w.postponed = nil
 	if err != nil || w.sent.at == nil { // the first round wakes this session
 		return message{}, err
 	}
-	beats := w.timing()
+	if w.sent.own != own { // as after each change of the node or the cluster
+		w.beats = timingOf(w.server.cfg.Store.View(), w.nodeID, w.server.heartbeat())
+	}
+	beats := w.server.slowed(w.beats)
 	if beats != *w.told.Load() {
 		w.told.Store(new(beats))
 		frames = append(frames, leaderFrame{Heartbeat: beats.period, Interval: beats.longer, Metered: beats.metered})
@@ -76,13 +80,13 @@ func (w *writer) next() (message, error) {
 	}
 	w.commits++
 	quiet := !first && generation == w.acknowledged
-	frames = append(frames, leaderFrame{Commit: &commit{Index: index, Number: w.commits, Quiet: quiet}})
+	m := message{encoded: shared, frames: frames, commit: commit{Index: index, Number: w.commits, Quiet: quiet}}
 	if !quiet {
 		w.acknowledged = generation
 		w.progress.sends(w.commits, generation)
 	}
 	if beats.metered {
-		return message{encoded: squeeze(shared, frames)}, nil
+		m.encoded, m.frames = squeeze(shared, frames), nil
 	}
-	return message{encoded: shared, frames: frames}, nil
+	return m, nil
 }

@@ -17,6 +17,9 @@ import (
 func LabelsKnown(v *store.View, labels, old map[string]string) error {
 	given := maps.Clone(labels)
 	maps.DeleteFunc(given, func(name, value string) bool { return old[name] == value })
+	if api.UnknownLabel(given, nil) == nil { // all releases know them
+		return nil
+	}
 	for n := range v.Nodes.All() {
 		l := api.UnknownLabel(given, n.Features)
 		name := NodeName(v, n.ID)
