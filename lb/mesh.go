@@ -166,13 +166,13 @@ func changedServices(old, now *api.NodeState) (before, after *api.NodeState, ok 
 }
 
 func samePeer(a, b api.Peer) bool {
-	return a.DataPath == b.DataPath && a.Networkless == b.Networkless && slices.Equal(a.Underlay.Endpoints, b.Underlay.Endpoints)
+	return a.DataPath == b.DataPath && a.Second == b.Second && a.Networkless == b.Networkless && slices.Equal(a.Underlay.Endpoints, b.Underlay.Endpoints)
 }
 
 func sameNode(a, b *api.Node) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return a.ID == b.ID && a.DataPath == b.DataPath && a.Status.Addr == b.Status.Addr &&
+	return a.ID == b.ID && a.DataPath == b.DataPath && a.Second == b.Second && a.Status.Addr == b.Status.Addr &&
 		maps.Equal(a.Spec.Labels, b.Spec.Labels) && maps.Equal(a.Description.Engine.Labels, b.Description.Engine.Labels)
 }

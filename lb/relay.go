@@ -1,6 +1,7 @@
 package lb
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -39,6 +40,8 @@ func CompileRelay(state *api.NodeState, muted map[string]bool) Table {
 // relays returns the addresses of the nodes that have tasks of a service, and get new
 // connections. Each of them prefers tasks of its own zone, too.
 func (n entry) relays(e *api.Endpoint, peers map[string]api.Peer, fit test) []netip.Addr {
+	own := n.node.Addrs()
+	at := func(p api.Peer) netip.Addr { return cmp.Or(own.TunnelTo(p.Addrs()), p.DataPath) }
 	relays := func(b *api.Backend) bool {
 		p, ok := peers[b.NodeID]
 		return ok && fit(b) && !p.Networkless && !n.muted[b.NodeID] && p.DataPath.IsValid()
@@ -47,7 +50,7 @@ func (n entry) relays(e *api.Endpoint, peers map[string]api.Peer, fit test) []ne
 	zone := n.zone(e, relays)
 	for i := range e.Backends {
 		if b := &e.Backends[i]; relays(b) && (zone == "" || b.Zone == zone) {
-			out = append(out, peers[b.NodeID].DataPath)
+			out = append(out, at(peers[b.NodeID]))
 		}
 	}
 	slices.SortFunc(out, netip.Addr.Compare)

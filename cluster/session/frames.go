@@ -187,8 +187,9 @@ type clients struct{ Services []string }
 // change.
 type Hello struct {
 	Description swarm.NodeDescription
-	Addr        string // host:port at which other nodes reach its TLS port
-	DataPath    string // address where tunnels to it end
+	Addr        string     // host:port at which other nodes reach its TLS port
+	DataPath    string     // address where tunnels to it end
+	Second      api.Second `json:",omitzero"`
 	// Networkless is the reason why tasks on this node cannot use networks; "" if
 	// they can.
 	Networkless string        `json:",omitempty"`

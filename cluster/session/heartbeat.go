@@ -91,7 +91,7 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		next.SetStatus(status, time.Now())
 		next.NoEngine = status.Message != ""
 		next.Addr, next.DataPath, next.Networkless = h.Addr, h.DataPath, h.Networkless
-		next.Ranges, next.Features = h.Ranges, h.Features
+		next.Ranges, next.Features, next.Second = h.Ranges, h.Features, h.Second
 		next.HostAddrs, next.HeldAddrs = h.HostAddrs, h.HeldAddrs
 		if holder = keyHolder(&tx.View, n, h.WireGuard); holder == "" {
 			next.SetWireGuard(h.WireGuard, time.Now())

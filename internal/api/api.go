@@ -220,6 +220,7 @@ type Node struct {
 	HostUp   bool         `json:",omitempty"`
 	Addr     string       // host:port of its only TLS port
 	DataPath string       // address that tunnels to it end at
+	Second   Second       `json:",omitzero"`
 	Underlay NodeUnderlay `json:",omitzero"`
 	// Networkless is the reason why its tasks cannot use the cluster's networks; "" if
 	// they can.

@@ -232,6 +232,7 @@ type Peer struct {
 	Addr     string     // host:port of its only TLS port
 	Manager  bool       // it may become the leader
 	DataPath netip.Addr // address that tunnels to it end at
+	Second   Second     `json:",omitzero"`
 	// WireGuard holds its keys for encrypted networks.
 	WireGuard WireGuard `json:",omitzero"`
 	Down      bool      `json:",omitempty"` // the managers consider it DOWN

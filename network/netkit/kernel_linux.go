@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -78,12 +79,17 @@ func ContainerMTU(encrypted bool) (int, error) {
 	if encrypted {
 		overhead = EncryptedOverhead
 	}
-	link, err := netlink.LinkByName(Tunnel)
-	if err == nil {
-		return link.Attrs().MTU + TunnelOverhead - overhead, nil
+	var tunnels []int
+	for _, name := range []string{Tunnel, SecondTunnel} {
+		link, err := netlink.LinkByName(name)
+		if err == nil {
+			tunnels = append(tunnels, link.Attrs().MTU)
+		} else if !errors.As(err, &netlink.LinkNotFoundError{}) {
+			return 0, fmt.Errorf("find tunnel: %w", err)
+		}
 	}
-	if !errors.As(err, &netlink.LinkNotFoundError{}) {
-		return 0, fmt.Errorf("find tunnel: %w", err)
+	if len(tunnels) > 0 {
+		return slices.Min(tunnels) + TunnelOverhead - overhead, nil
 	}
 	routes, err := Dump(func() ([]netlink.Route, error) { return netlink.RouteList(nil, unix.AF_INET) })
 	if err != nil {

@@ -41,7 +41,7 @@ func NotToTunnel() []expr.Any { return tunnel(expr.MetaKeyOIFNAME, expr.CmpOpNeq
 
 // FromPlainTunnel matches what came in unencrypted.
 func FromPlainTunnel() []expr.Any {
-	return ifname(expr.MetaKeyIIFNAME, expr.CmpOpEq, IfaceKey(Tunnel))
+	return Join(FromTunnel(), ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, IfaceKey(EncryptedTunnel)))
 }
 
 // FromEncryptedTunnel matches what came in encrypted.
@@ -56,7 +56,7 @@ func ToNoEncryptedTunnel() []expr.Any {
 
 // ToPlainTunnel matches what leaves unencrypted.
 func ToPlainTunnel() []expr.Any {
-	return ifname(expr.MetaKeyOIFNAME, expr.CmpOpEq, IfaceKey(Tunnel))
+	return Join(ToTunnel(), ToNoEncryptedTunnel())
 }
 
 // NotToLoopback matches what leaves by any interface but lo.

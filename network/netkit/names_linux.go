@@ -20,6 +20,9 @@ const Tunnel = "shoal0"
 // begins with Tunnel, so that a rule for both tunnels matches that as a wildcard.
 const EncryptedTunnel = Tunnel + "e"
 
+// SecondTunnel is the unencrypted tunnel of a node with both IP versions to those that have IPv6 alone.
+const SecondTunnel = Tunnel + "v6"
+
 // WireGuard is the device that carries the encrypted tunnel's packets. Its name must not
 // begin with Tunnel: containers' packets do not leave by it directly.
 const WireGuard = "shoalwg"

@@ -42,15 +42,17 @@ func (o *Overlay) Differences() ([]string, error) {
 	if s.Tunnel, err = s.Tunnel.reachable(); err != nil {
 		return nil, err
 	}
-	plain, err := s.plainEnd()
-	if err != nil {
-		return nil, err
+	for _, name := range plainTunnels {
+		plain, err := s.over(name).plainEnd(name)
+		if err != nil {
+			return nil, err
+		}
+		more, text, err := endDiffers(name, plain, s.through(name))
+		if err != nil || text != "" {
+			return nonEmpty(out, text), err // without the device, its routes are missing as well
+		}
+		out, routes = append(out, more.lost...), append(routes, more.routes...)
 	}
-	more, text, err := endDiffers(netkit.Tunnel, plain, s.traffic(false))
-	if err != nil || text != "" {
-		return nonEmpty(out, text), err // without the device, its routes are missing as well
-	}
-	out, routes = append(out, more.lost...), append(routes, more.routes...)
 	if o.wire != nil && s.encrypts() {
 		more, text, err := o.encryptedDiffers(s)
 		if err != nil {

@@ -56,9 +56,13 @@ func (t Tunnel) wireMTU() (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	overhead := t.overhead(netkit.WireGuardOverhead)
+	const overhead = netkit.WireGuardOverhead
 	if path-overhead < minWireGuardMTU {
-		return 0, fmt.Errorf("the way to other nodes takes packets of %d bytes, and encrypted networks need %d", path, minWireGuardMTU+overhead)
+		header := 0
+		if t.overIPv6() {
+			header = netkit.IPv6Overhead
+		}
+		return 0, fmt.Errorf("the way to other nodes takes packets of %d bytes, and encrypted networks need %d", path+header, minWireGuardMTU+overhead+header)
 	}
 	return path - overhead, nil
 }

@@ -28,7 +28,7 @@ const (
 var acceptingZones = []string{"docker", "trusted"}
 
 // zoned are our interfaces in firewalld's notation.
-var zoned = []string{netkit.IfacePrefix + "+", netkit.Tunnel, netkit.EncryptedTunnel, netkit.WireGuard, netkit.Underlay}
+var zoned = []string{netkit.IfacePrefix + "+", netkit.Tunnel, netkit.SecondTunnel, netkit.EncryptedTunnel, netkit.WireGuard, netkit.Underlay}
 
 // setZone puts the interfaces of want into the first accepting zone that exists, and
 // removes our other interfaces from it and all of them from the rest.

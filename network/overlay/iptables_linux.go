@@ -55,7 +55,7 @@ func (f firewall) ours(chain string) []string {
 		}
 		return nameRules(f.family)
 	}
-	return slices.Concat(acceptRules(netkit.IfacePrefix+"+"), acceptRules(netkit.Tunnel), acceptRules(netkit.EncryptedTunnel))
+	return slices.Concat(acceptRules(netkit.IfacePrefix+"+"), acceptRules(netkit.Tunnel), acceptRules(netkit.SecondTunnel), acceptRules(netkit.EncryptedTunnel))
 }
 
 // insideRules returns rules that accept the encrypted tunnel's packets, which WireGuard has
@@ -71,10 +71,13 @@ const openTries = 3
 // openForward puts our rules first in the engine's chain for users, or in FORWARD if that
 // chain does not exist, and in INPUT. It runs the iptables command as the engine does, so
 // both use the same tables, legacy or nftables.
-func openForward(ctx context.Context, tunnel, encrypted, ipv6 bool) error {
+func openForward(ctx context.Context, t Tunnel, encrypted, ipv6 bool) error {
 	open := acceptRules(netkit.IfacePrefix + "+")
-	if tunnel {
+	if len(t.Peers) > 0 {
 		open = append(open, acceptRules(netkit.Tunnel)...)
+	}
+	if t.Second.IsValid() {
+		open = append(open, acceptRules(netkit.SecondTunnel)...)
 	}
 	var open6, input6 []string
 	if encrypted {

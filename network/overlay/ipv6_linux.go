@@ -41,7 +41,7 @@ func allowed(s State) (_ State, changed bool) {
 // containers use IPv6.
 func (t *twin) converge(s State, bridges []string) (used bool, err error) {
 	used = len(s.IPv6) > 0
-	outer := s.Tunnel.Local.Is6() // the firewall protects the tunnel's port
+	outer := s.Tunnel.overIPv6() // the firewall protects the tunnel's port
 	if !used {
 		if err := t.host.set(bridges, false); err != nil {
 			return false, err

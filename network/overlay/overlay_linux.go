@@ -198,7 +198,7 @@ func (o *Overlay) converge(ctx context.Context, routes bool) error {
 		// Containers need access to the outside even if encryption, or every tunnel, fails.
 		err = o.reach()
 	}
-	if err := errors.Join(err, err6, openForward(ctx, len(o.want.Tunnel.Peers) > 0, o.want.encrypts(), ipv6), o.keepUnderlayRules(ctx, true), o.setZone(ctx, zoned)); err != nil {
+	if err := errors.Join(err, err6, openForward(ctx, o.want.Tunnel, o.want.encrypts(), ipv6), o.keepUnderlayRules(ctx, true), o.setZone(ctx, zoned)); err != nil {
 		return err
 	}
 	o.done = true
@@ -215,29 +215,35 @@ func (o *Overlay) reach() error {
 	if s.Tunnel, err = s.Tunnel.reachable(); err != nil {
 		return err
 	}
-	if err := o.setPlainTunnel(s); err != nil {
+	if err := setPlainTunnel(s, netkit.Tunnel); err != nil {
+		return err
+	}
+	second := setPlainTunnel(s, netkit.SecondTunnel) // the other peers do not depend on it
+	if err := o.setReturnRules(s); err != nil {
 		return err
 	}
 	if err := o.setEncryptedTunnel(s); err != nil {
 		o.broken.Store(&err)
-		return fmt.Errorf("encrypted networks are cut off from other nodes: %w", err)
+		return errors.Join(second, fmt.Errorf("encrypted networks are cut off from other nodes: %w", err))
 	}
 	o.broken.Store(nil)
-	return nil
+	return second
 }
 
-func (o *Overlay) setPlainTunnel(s State) error {
-	end, err := s.plainEnd()
+func setPlainTunnel(s State, name string) error {
+	s = s.over(name)
+	end, err := s.plainEnd(name)
 	if err != nil {
 		return err
 	}
-	device, err := setEnd(netkit.Tunnel, end)
+	device, err := setEnd(name, end)
 	if err != nil {
 		return err
 	}
-	if err := end.setRoutes(s.traffic(false), device); err != nil {
-		return err
-	}
+	return end.setRoutes(s.traffic(false), device)
+}
+
+func (o *Overlay) setReturnRules(s State) error {
 	if err := setRules(netkit.IPv4, returnRules(s)); err != nil || o.six.unused {
 		return err
 	}
@@ -292,7 +298,7 @@ func (o *Overlay) Clear(ctx context.Context) error {
 	defer o.mu.Unlock()
 	o.want, o.done = nil, false
 	// Try each, even if others fail.
-	_, err := setEnd(netkit.Tunnel, nil)
+	err := errors.Join(setPlainTunnel(State{}, netkit.Tunnel), setPlainTunnel(State{}, netkit.SecondTunnel))
 	bridges, errBridges := o.bridges(ctx)
 	if errBridges == nil {
 		errBridges = o.six.host.clear(bridges)

@@ -25,20 +25,17 @@ func reroute(from, to State) error {
 	}
 	var gone []netlink.Route
 	kept := map[netip.Prefix]bool{}
-	for _, tunnel := range []struct {
-		name      string
-		encrypted bool
-	}{{netkit.Tunnel, false}, {netkit.EncryptedTunnel, true}} {
-		before, after := from.traffic(tunnel.encrypted), to.traffic(tunnel.encrypted)
+	for _, name := range []string{netkit.Tunnel, netkit.SecondTunnel, netkit.EncryptedTunnel} {
+		before, after := from.through(name), to.through(name)
 		if len(before.remotes)+len(after.remotes) == 0 {
 			continue
 		}
-		link, err := findTunnel(tunnel.name)
+		link, err := findTunnel(name)
 		if err != nil {
 			return err
 		}
 		if link == nil {
-			return fmt.Errorf("tunnel %s is missing", tunnel.name)
+			return fmt.Errorf("tunnel %s is missing", name)
 		}
 		before.answers, after.answers = nil, nil
 		before.all, after.all = false, false

@@ -49,6 +49,9 @@ func returnRules(s State) map[rule]bool {
 	// Packets from a tunnel need no such rule: they are marked only for the kernel's
 	// reverse path check.
 	rules[rule{pref: prefPast, iif: netkit.Tunnel, jump: prefEnd}] = true
+	if s.Tunnel.Second.IsValid() {
+		rules[rule{pref: prefPast, iif: netkit.SecondTunnel, jump: prefEnd}] = true
+	}
 	if s.encrypts() {
 		rules[rule{pref: prefPast, iif: netkit.EncryptedTunnel, jump: prefEnd}] = true
 	}

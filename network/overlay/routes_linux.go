@@ -91,6 +91,14 @@ type traffic struct {
 	hops map[netip.Addr]netip.Addr
 }
 
+// through returns the traffic of the tunnel with a name.
+func (s State) through(name string) traffic {
+	if name == netkit.EncryptedTunnel {
+		return s.traffic(true)
+	}
+	return s.over(name).traffic(false)
+}
+
 func (s State) traffic(encrypted bool) (w traffic) {
 	w.all = true
 	// Tasks at nodes without a key get no route, so connections to them are rejected at
@@ -104,7 +112,7 @@ func (s State) traffic(encrypted bool) (w traffic) {
 			w.remotes = append(w.remotes, r)
 		}
 	}
-	if s.Tunnel.Local.Is6() {
+	if s.Tunnel.overIPv6() {
 		w.hops = map[netip.Addr]netip.Addr{}
 		for _, p := range s.Tunnel.Peers {
 			w.hops[p.Addr] = p.hop()

@@ -56,17 +56,17 @@ func ruleset(s State, bridges []string) *netkit.Ruleset {
 	for _, p := range s.Tunnel.Peers {
 		entries.Add(netkit.Element{Key: string(netkit.TunnelMAC(p.identity())), Data: netkit.IndexKey(p.Mark)})
 		entries.Add(netkit.Element{Key: string(netkit.EncryptedMAC(p.identity())), Data: netkit.IndexKey(p.Mark)})
+		if f == netkit.IPv6 && s.Tunnel.overIPv6() { // the encrypted tunnel has the same port, inside of WireGuard's
+			for _, k := range []wireguard.Key{p.Key, p.Next, p.Last} {
+				ends.Add(netkit.Element{Key: netkit.AddrKey(wireguard.Address(k))})
+			}
+		}
 		if netkit.FamilyOf(p.Addr) != f {
 			continue // the tunnel's own packets are of the other family
 		}
 		ends.Add(netkit.Element{Key: netkit.AddrKey(p.Addr)})
-		if p.Also.Is4() {
+		if p.Also.Is4() && f == netkit.IPv4 {
 			ends.Add(netkit.Element{Key: netkit.AddrKey(p.Also)})
-		}
-		if f == netkit.IPv6 { // the encrypted tunnel has the same port, inside of WireGuard's
-			for _, k := range []wireguard.Key{p.Key, p.Next, p.Last} {
-				ends.Add(netkit.Element{Key: netkit.AddrKey(wireguard.Address(k))})
-			}
 		}
 		port = netkit.Elements{}
 		port.Add(netkit.Element{Key: netkit.PortKey(s.Tunnel.Port)[:2]})

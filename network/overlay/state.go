@@ -64,7 +64,9 @@ type Network struct {
 
 // Tunnel connects this node to the others. Without peers there is none.
 type Tunnel struct {
-	Local   netip.Addr // where others send to; behind NAT, no address of this host
+	Local netip.Addr // where others send to; behind NAT, no address of this host
+	// Second takes the place of an IPv4 address for peers with IPv6 alone; zero if there are none.
+	Second  netip.Addr
 	Former  netip.Addr // see Peer
 	Port    uint16     // UDP, the same on every node
 	Peers   []Peer     // by address
@@ -75,8 +77,8 @@ type Tunnel struct {
 // left may stay listed for a while, and its address may be reused.
 type Peer struct {
 	Addr netip.Addr
-	// Former takes the place of Addr as its identity, if it has moved to a WireGuard network between the nodes.
-	// Until all have, its packets may also come from Also.
+	// Former takes the place of Addr as its identity, if Addr is its second address, or it has moved to a
+	// WireGuard network between the nodes. Until all have, its packets may also come from Also.
 	Former, Also netip.Addr
 	Mark         uint32 // of packets that came in by this node, and its routing table
 	Zone         uint16 // of its connections; two nodes may share one
@@ -175,15 +177,23 @@ func compileTunnel(state *api.NodeState) Tunnel {
 	}
 	ends := map[string]netip.Addr{} // by node ID
 	var records []record
+	own := state.Node.Addrs()
 	for id, p := range state.Peers {
-		// A node has one address for tunnels, so those of the other IP version cannot be reached.
-		if usable(p.DataPath) && p.DataPath != t.Local && p.DataPath.Is4() == t.Local.Is4() {
-			ends[id] = p.DataPath
-			records = append(records, record{p.Down, Peer{
-				Addr: p.DataPath, Former: p.Underlay.Former, Also: also(p),
-				Key: parseKey(p.WireGuard.Key), Next: parseKey(p.WireGuard.Next), Last: parseKey(p.WireGuard.Last),
-			}})
+		at := own.TunnelTo(api.NodeAddrs{DataPath: p.DataPath, Second: p.Second})
+		if !usable(at) || at == t.Local || at == own.Second.DataPath {
+			continue
 		}
+		peer := Peer{
+			Addr: at, Former: p.Underlay.Former, Also: also(p),
+			Key: parseKey(p.WireGuard.Key), Next: parseKey(p.WireGuard.Next), Last: parseKey(p.WireGuard.Last),
+		}
+		if at != p.DataPath {
+			peer.Former = cmp.Or(peer.Former, p.DataPath)
+		}
+		if at.Is4() != t.Local.Is4() {
+			t.Second = own.Second.DataPath
+		}
+		ends[id], records = at, append(records, record{p.Down, peer})
 	}
 	if len(records) == 0 {
 		return Tunnel{}
@@ -258,6 +268,9 @@ func compileDaemons(state *api.NodeState) (d Daemons) {
 	for _, p := range state.Peers {
 		if at, err := netip.ParseAddrPort(p.Addr); err == nil {
 			d.Peers = append(d.Peers, netip.AddrPortFrom(at.Addr().Unmap(), at.Port()))
+		}
+		if p.Second.Addr.Addr().Is4() { // the ports are closed on all IPv6 addresses
+			d.Peers = append(d.Peers, p.Second.Addr)
 		}
 	}
 	slices.SortFunc(d.Peers, netip.AddrPort.Compare)
@@ -362,7 +375,7 @@ func (s State) clientsEncrypted() bool {
 func equal(a, b State) bool {
 	return a.Family == b.Family && a.Host == b.Host && a.HidesClients == b.HidesClients && a.Daemons.Own == b.Daemons.Own && slices.Equal(a.Daemons.Peers, b.Daemons.Peers) &&
 		slices.Equal(a.Shared, b.Shared) && a.Keys.Private == b.Keys.Private && slices.Equal(a.Keys.Own, b.Keys.Own) &&
-		a.Tunnel.Local == b.Tunnel.Local && a.Tunnel.Former == b.Tunnel.Former && a.Tunnel.Port == b.Tunnel.Port && slices.Equal(a.Tunnel.Peers, b.Tunnel.Peers) &&
+		a.Tunnel.Local == b.Tunnel.Local && a.Tunnel.Second == b.Tunnel.Second && a.Tunnel.Former == b.Tunnel.Former && a.Tunnel.Port == b.Tunnel.Port && slices.Equal(a.Tunnel.Peers, b.Tunnel.Peers) &&
 		slices.EqualFunc(a.Networks, b.Networks, sameNetwork) && slices.EqualFunc(a.IPv6, b.IPv6, sameNetwork)
 }
 

@@ -33,9 +33,9 @@ type other struct {
 	addr netip.Addr // destination of the tunnel's packets
 }
 
-// plainEnd returns the end of the unencrypted tunnel, nil without peers. The device learns
+// plainEnd returns the end of an unencrypted tunnel, whose state s is; nil without peers. The device learns
 // no addresses from received packets: the managers define where tasks are.
-func (s State) plainEnd() (*end, error) {
+func (s State) plainEnd(name string) (*end, error) {
 	t := s.Tunnel
 	if len(t.Peers) == 0 {
 		return nil, nil
@@ -45,13 +45,13 @@ func (s State) plainEnd() (*end, error) {
 		return nil, err
 	}
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = netkit.Tunnel, mtu-t.overhead(netkit.TunnelOverhead), netkit.TunnelMAC(t.identity())
+	attrs.Name, attrs.MTU, attrs.HardwareAddr = name, mtu-netkit.TunnelOverhead, netkit.TunnelMAC(t.identity())
 	e := &end{device: &netlink.Vxlan{LinkAttrs: attrs, VxlanId: tunnelID, Port: int(t.Port), Learning: false}, carries: s.carried(attrs.MTU)}
 	here, err := ownAddrs()
 	if err != nil {
 		return nil, err
 	}
-	if here[t.Local] && !t.Former.IsValid() { // otherwise it is behind NAT or has two addresses, and the kernel chooses
+	if here[t.Local] && (name == netkit.SecondTunnel || !t.Former.IsValid()) { // otherwise it is behind NAT or has two addresses, and the kernel chooses
 		e.device.SrcAddr = t.Local.AsSlice()
 	} else if t.Local.Is6() {
 		e.device.Group = net.IPv6unspecified // says only which IP version it is
@@ -172,15 +172,7 @@ func (s State) carried(mtu int) []netkit.Family {
 	return []netkit.Family{netkit.IPv4, netkit.IPv6}
 }
 
-// overhead returns what a tunnel adds to a packet, given that over IPv4.
-func (t Tunnel) overhead(ipv4 int) int {
-	if t.Local.Is6() {
-		return ipv4 + netkit.IPv6Overhead
-	}
-	return ipv4
-}
-
-// underlayMTU returns the largest packet size that reaches every peer.
+// underlayMTU returns the largest packet size that reaches every peer, counted with a header of IPv4.
 func underlayMTU(t Tunnel) (int, error) {
 	least := 0
 	links := map[int]int{}
@@ -201,9 +193,15 @@ func underlayMTU(t Tunnel) (int, error) {
 			}
 			mtu = links[i]
 		}
+		if p.Addr.Is6() {
+			mtu -= netkit.IPv6Overhead
+		}
 		if least == 0 || mtu < least {
 			least = mtu
 		}
+	}
+	if least == 0 && t.Local.Is6() {
+		return netkit.DefaultMTU - netkit.IPv6Overhead, nil
 	}
 	if least == 0 {
 		return netkit.DefaultMTU, nil

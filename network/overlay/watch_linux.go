@@ -68,7 +68,7 @@ func (o *Overlay) watchOnce(ctx context.Context) error {
 	}
 }
 
-var watched = []string{netkit.Tunnel, netkit.EncryptedTunnel, netkit.WireGuard}
+var watched = []string{netkit.Tunnel, netkit.SecondTunnel, netkit.EncryptedTunnel, netkit.WireGuard}
 
 // concerns reports whether a routing rule was removed, or a tunnel was removed or is down.
 func concerns(msgs []netlink.Message) bool {

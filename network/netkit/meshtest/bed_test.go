@@ -145,7 +145,8 @@ type node struct {
 	addr    netip.Addr
 	control *http.Client
 	tasks   map[string]*api.Task
-	away    bool // removed from the cluster
+	second  netip.Addr // its IPv6 address, if addr is IPv4 and it reports one
+	away    bool       // removed from the cluster
 	dir     string
 	process *exec.Cmd
 	alive   io.Closer // the process runs while this is open
@@ -315,7 +316,7 @@ func (b *bed) service(id, network, vip string, published uint16, tasks ...string
 // state returns what managers would send to a node.
 func (b *bed) state(self *node) *api.NodeState {
 	s := &api.NodeState{
-		Node: &api.Node{Meta: api.Meta{ID: self.id}, DataPath: self.addr.String()}, DataPathPort: 4789,
+		Node: &api.Node{Meta: api.Meta{ID: self.id}, DataPath: self.addr.String(), Second: api.Second{DataPath: self.second}}, DataPathPort: 4789,
 		Networks: map[string]*api.Network{}, Endpoints: b.services, Remotes: map[string]*api.Remote{}, Peers: map[string]api.Peer{},
 	}
 	if b.version == ipv6 {
@@ -343,7 +344,7 @@ func (b *bed) state(self *node) *api.NodeState {
 		if n == self || n.away {
 			continue
 		}
-		s.Peers[n.id] = api.Peer{NodeID: n.id, DataPath: n.addr, WireGuard: n.keys()}
+		s.Peers[n.id] = api.Peer{NodeID: n.id, DataPath: n.addr, Second: api.Second{DataPath: n.second}, WireGuard: n.keys()}
 		for name, t := range n.tasks {
 			for _, at := range t.Networks {
 				if s.Networks[at.NetworkID] != nil && !b.unlisted[name] {
