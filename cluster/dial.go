@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 // Dial connects to the expected node and completes the TLS handshake.
 func (p *Port) Dial(ctx context.Context, addr, protocol string, expect ca.Peer) (*tls.Conn, error) {
+	addr = p.reach(expect.NodeID, addr)
 	conn, err := dialTLS(ctx, addr, p.cfg.Credentials.ClientConfig(protocol, expect))
 	if err != nil {
 		return nil, err
@@ -38,7 +40,15 @@ func (p *Port) Dial(ctx context.Context, addr, protocol string, expect ca.Peer) 
 // renew its certificate, the node then proves its identity over the connection, see
 // ca.Prove.
 func (p *Port) DialExpired(ctx context.Context, addr string, expect ca.Peer) (*tls.Conn, error) {
-	return dialTLS(ctx, addr, p.cfg.Credentials.NoCertConfig(ProtocolHTTP, expect))
+	return dialTLS(ctx, p.reach(expect.NodeID, addr), p.cfg.Credentials.NoCertConfig(ProtocolHTTP, expect))
+}
+
+func (p *Port) reach(nodeID, addr string) string {
+	at, err := netip.ParseAddrPort(addr)
+	if err != nil || p.cfg.Reach == nil {
+		return addr
+	}
+	return p.cfg.Reach(nodeID, at).String()
 }
 
 // DialJoin connects to a manager for HTTP/2 with only a join token. It returns the

@@ -33,6 +33,7 @@ type NodeConfig struct {
 	Machine     StateMachine // managers only
 	Nodes       *store.Store // the cluster's nodes, for managers; nil admits every valid certificate
 	Resolve     Resolver     // returns other managers' addresses; nil if there are none
+	Reach       Reach        // see PortConfig
 	Links       Links        // see RaftConfig
 	Logger      *zap.Logger
 
@@ -55,7 +56,7 @@ func NewNode(cfg NodeConfig) *Node {
 	}
 	log := cfg.Logger.Named("cluster")
 	n := &Node{nodes: cfg.Nodes}
-	n.Port = NewPort(PortConfig{Addr: cfg.ListenAddr, Credentials: cfg.Credentials, Admit: n.Admit, Logger: log})
+	n.Port = NewPort(PortConfig{Addr: cfg.ListenAddr, Credentials: cfg.Credentials, Admit: n.Admit, Reach: cfg.Reach, Logger: log})
 	id := cfg.Credentials.Identity()
 	if id.Role != ca.RoleManager {
 		return n

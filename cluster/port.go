@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,8 +50,13 @@ type PortConfig struct {
 	// removed or demoted. It is called for every connection, in and out, and for
 	// every read from an incoming raft stream.
 	Admit  Admit
+	Reach  Reach // nil: nodes are dialed at the given addresses
 	Logger *zap.Logger
 }
+
+// Reach returns the address to use for a node that is known at addr: that, or one of the other IP version. It
+// must be fast.
+type Reach func(nodeID string, addr netip.AddrPort) netip.AddrPort
 
 // Admit decides whether a node may use a protocol, by the cluster's current state,
 // which may be newer than the certificate. It must be fast.

@@ -3,6 +3,7 @@ package clusterapi_test
 import (
 	"crypto/tls"
 	"net"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -165,7 +166,7 @@ func TestTunnelsMatch(t *testing.T) {
 	csr, _ := controltest.CertificateRequest(t)
 	join := clusterapi.JoinRequest{Token: w.View().Cluster().JoinTokens.Worker, Request: csr, Addr: "[fd00::2]:2377", DataPath: "10.0.0.2"}
 	_, err := clusterapi.Admit(t.Context(), w.Control, join)
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "data path address 10.0.0.2: containers reach those of node h1 by fd00::1: name an address of the same kind")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "this machine has IPv4 alone (10.0.0.2), and node h1 IPv6 alone (fd00::1): this machine needs an IPv6 address")
 	founder = api.Clone(founder)
 	founder.DataPath = "127.0.0.1"
 	w.Put(founder)
@@ -174,7 +175,19 @@ func TestTunnelsMatch(t *testing.T) {
 	founder = api.Clone(founder)
 	founder.DataPath = "10.0.0.1"
 	w.Put(founder)
+	six := join
+	six.Addr, six.DataPath = "[fd00::3]:2377", "fd00::3"
+	_, err = clusterapi.Admit(t.Context(), w.Control, six)
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "this machine has IPv6 alone (fd00::3), and node h1 IPv4 alone (10.0.0.1): that node needs an IPv6 address")
+	join.Second.DataPath = netip.MustParseAddr("fd00::2")
 	if _, err := clusterapi.Admit(t.Context(), w.Control, join); err != nil {
 		t.Error(err)
+	}
+	founder = api.Clone(founder)
+	founder.Role, founder.Addr = swarm.NodeRoleManager, "10.0.0.1:2377"
+	founder.Second = api.Second{Addr: netip.MustParseAddrPort("[fd00::1]:2377"), DataPath: netip.MustParseAddr("fd00::1")}
+	w.Put(founder)
+	if adm, err := clusterapi.Admit(t.Context(), w.Control, six); err != nil || adm.Managers[0].Addr != "[fd00::1]:2377" {
+		t.Errorf("among nodes with both versions: %+v, %v", adm, err)
 	}
 }

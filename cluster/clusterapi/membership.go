@@ -19,14 +19,17 @@ import (
 // JoinRequest is what a new node sends to join the cluster.
 type JoinRequest struct {
 	Token        string
-	Request      []byte // certificate signing request, PEM
-	Addr         string // host:port of its TLS port, as other nodes reach it
-	DataPath     string // address that tunnels to it end at
+	Request      []byte     // certificate signing request, PEM
+	Addr         string     // host:port of its TLS port, as other nodes reach it
+	DataPath     string     // address that tunnels to it end at
+	Second       api.Second `json:",omitzero"`
 	Availability swarm.NodeAvailability
 	Description  swarm.NodeDescription
 	Features     []api.Feature `json:",omitempty"` // none: its release is an earlier one
 	Underlay     *UnderlayJoin `json:",omitempty"`
 }
+
+func (a JoinRequest) addrs() api.NodeAddrs { return api.ParseNodeAddrs(a.Addr, a.DataPath, a.Second) }
 
 // NodeCredentials are what a new node needs to take part in the cluster.
 type NodeCredentials struct {
@@ -67,7 +70,7 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 		}
 		tx.Check(cl) // a token rotated in the meantime must not be accepted
 		if !cl.Underlay.On() {
-			err = checkTunnels(&tx.View, a.DataPath)
+			err = checkTunnels(&tx.View, a.addrs())
 		} else if a.Underlay == nil {
 			out, err = offerUnderlay(cl, a)
 			return err
@@ -98,6 +101,9 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 			if err := admitToUnderlay(tx, n, a.Underlay, out); err != nil {
 				return err
 			}
+		} else {
+			n.Second = a.Second
+			reachManagers(&tx.View, n.Addrs(), out.Managers)
 		}
 		return tx.Put(n)
 	})
@@ -107,17 +113,30 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 	return out, nil
 }
 
-// checkTunnels rejects a node whose tunnels the others could not reach: all must end at addresses of one
-// family, and not at one that only its own host has.
-func checkTunnels(v *store.View, joining string) error {
-	other, _ := netip.ParseAddr(joining)
+// reachManagers replaces the addresses of managers by those that a new node uses.
+func reachManagers(v *store.View, from api.NodeAddrs, managers []swarm.Peer) {
+	for i, p := range managers {
+		if n, ok := v.Nodes.Get(p.NodeID); ok && from.Avoids(n.Addrs().Addr) {
+			managers[i].Addr = from.PortOf(n.Addrs()).String()
+		}
+	}
+}
+
+// checkTunnels rejects a node that has no IP version in common with a member, or that could not reach the
+// only one.
+func checkTunnels(v *store.View, joining api.NodeAddrs) error {
+	other := joining.DataPath
 	for n := range v.Nodes.All() {
 		at, err := netip.ParseAddr(n.DataPath)
 		switch name := control.NodeName(v, n.ID); {
 		case err != nil || !other.IsValid():
-		case at.Is4() != other.Is4():
+		case joining.Apart(n.Addrs()) && !at.IsLoopback() && n.Status.Message != control.NodeLeft:
+			if other.Is4() {
+				return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+					"this machine has IPv4 alone (%s), and node %s IPv6 alone (%s): this machine needs %s", other, name, at, api.NeedsIPv6))
+			}
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-				"data path address %s: containers reach those of node %s by %s: name an address of the same kind, or an interface that has one (--data-path-addr)", other, name, at))
+				"this machine has IPv6 alone (%s), and node %s IPv4 alone (%s): that node needs %s; if this machine has an IPv4 address, name it (--data-path-addr)", other, name, at, api.NeedsIPv6))
 		case v.Nodes.Len() == 1 && at.IsLoopback() && !other.IsLoopback():
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 				`node %s has address %s, where no other host reaches it: run "shoal swarm init --force-new-cluster --advertise-addr ADDRESS" there, with an address of its network`,

@@ -99,7 +99,7 @@ func unfit(n *api.Node, u api.Underlay) string {
 	case n.Networkless != "":
 		return n.Networkless
 	case !dataPath.Is4():
-		return fmt.Sprintf("its data path address %s is not IPv4, as those inside are, and tunnels cannot use both: create a new swarm", n.DataPath)
+		return fmt.Sprintf("its data path address %s is not IPv4, as those inside are: have it leave the swarm, and join again afterwards", n.DataPath)
 	case at.Port() == u.Port:
 		return fmt.Sprintf("it listens on port %d: choose another --wireguard-port", u.Port)
 	case overlap >= 0:

@@ -111,6 +111,9 @@ type Config struct {
 	// Admit reports whether a node belongs to the cluster; packets from others are
 	// dropped. It must be fast, and must not call Gossip.
 	Admit func(nodeID string) bool
+	// Reach replaces the address of a node if this one lacks its IP version. It applies to all that gossip is
+	// told, so Member.Addr is the address that works from here. It must be fast, and must not call Gossip.
+	Reach func(nodeID string, addr netip.AddrPort) netip.AddrPort
 	// Meta is sent to all other nodes, for example this node's version. At most 256
 	// bytes.
 	Meta string
@@ -165,6 +168,9 @@ func New(cfg Config) *Gossip {
 	}
 	if cfg.Admit == nil {
 		cfg.Admit = func(string) bool { return true }
+	}
+	if cfg.Reach == nil {
+		cfg.Reach = func(_ string, addr netip.AddrPort) netip.AddrPort { return addr }
 	}
 	return &Gossip{
 		cfg:       cfg,
@@ -382,11 +388,12 @@ func (g *Gossip) packet(b []byte, from netip.AddrPort) {
 	case kindPing:
 		if c, ok := decodeCall(body); ok {
 			g.send(kindPong, call{c.nonce, g.advertised()}, from)
-			g.hint(sender, c.addr)
+			g.hint(sender, g.reach(sender, c.addr))
 			g.pingedBy(sender)
 		}
 	case kindPong:
 		if c, ok := decodeCall(body); ok {
+			c.addr = g.reach(sender, c.addr)
 			g.answered(sender, c)
 			g.hint(sender, c.addr) // it may answer a broadcast ping
 		}
@@ -397,6 +404,10 @@ func (g *Gossip) packet(b []byte, from netip.AddrPort) {
 	case kindAgree:
 		g.agreed(sender, string(body))
 	}
+}
+
+func (g *Gossip) reach(nodeID string, addr netip.AddrPort) netip.AddrPort {
+	return g.cfg.Reach(nodeID, addr)
 }
 
 func (g *Gossip) send(k kind, c call, to netip.AddrPort) {

@@ -122,7 +122,7 @@ func (e *events) NotifyAlive(n *memberlist.Node) error {
 
 func (e *events) NotifyJoin(n *memberlist.Node) {
 	if !e.over() && n.Name != e.g.cfg.NodeID {
-		e.g.joined(n.Name, nodeAddr(n), string(n.Meta))
+		e.g.joined(n.Name, e.g.reach(n.Name, nodeAddr(n)), string(n.Meta))
 	}
 }
 

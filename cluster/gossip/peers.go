@@ -114,6 +114,10 @@ func (g *Gossip) review(wanted []Peer, now time.Time) {
 			continue
 		}
 		p := g.peer(w.NodeID)
+		w.Addr = g.reach(w.NodeID, w.Addr)
+		if p.Reachability == Unreachable && p.seed != w.Addr {
+			p.recheckNow()
+		}
 		news := p.down != w.Down || p.seed != w.Addr
 		p.seed, p.manager, p.underlay, p.metered, p.down = w.Addr, w.Manager, w.Underlay, w.Metered, w.Down
 		if news && g.spared(p) {

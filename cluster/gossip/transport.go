@@ -35,6 +35,7 @@ type transport struct {
 type gate interface {
 	outgoing(first []byte, nodeID string) (send bool, answer []byte)
 	spares(nodeID string) bool
+	reach(nodeID string, addr netip.AddrPort) netip.AddrPort
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -77,7 +78,7 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 		}
 	}
 	// Return an *net.OpError unchanged: memberlist treats that as a failed probe.
-	return time.Now(), t.net.Write(packet, addr)
+	return time.Now(), t.net.Write(packet, t.gate.reach(to.Name, addr))
 }
 
 func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
@@ -123,7 +124,7 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
-	conn, err := t.net.Dial(ctx, addr, to.Name)
+	conn, err := t.net.Dial(ctx, t.gate.reach(to.Name, addr), to.Name)
 	if err != nil {
 		return nil, err
 	}

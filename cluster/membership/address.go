@@ -103,9 +103,8 @@ func addresses(listen, advertise, dataPath string, system []local) (Identity, er
 	return id.located(system), nil
 }
 
-// tunnelAddress returns the address for tunnels from other nodes, which must be of one family in
-// the whole swarm. That is IPv4 where there is any: a node that advertises an IPv6 address uses its
-// IPv4 address for them if it has exactly one.
+// tunnelAddress returns the address for tunnels from other nodes. That is IPv4 where there is any, for nodes
+// without IPv6: a node that advertises an IPv6 address uses its IPv4 address for them if it has exactly one.
 func tunnelAddress(known netip.Addr, dataPath string, system []local) (netip.Addr, error) {
 	if dataPath == "" {
 		if v4, err := choose(system); !known.Is4() && err == nil && v4.Is4() {

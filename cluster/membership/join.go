@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -48,8 +50,12 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 	if err != nil {
 		return err
 	}
+	second, err := id.Second()
+	if err != nil {
+		return err
+	}
 	a := clusterapi.JoinRequest{
-		Token: req.JoinToken, Request: csr, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr,
+		Token: req.JoinToken, Request: csr, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr, Second: second,
 		Availability: req.Availability, Description: desc, Features: api.Features(),
 	}
 	adm, by, err := apply(ctx, req.RemoteAddrs, token, a)
@@ -103,6 +109,9 @@ func joinAddresses(req swarm.JoinRequest) (Identity, error) {
 	}
 	if req.AdvertiseAddr == "" {
 		conn, err := (&net.Dialer{Control: cluster.StableSource}).Dial("udp", req.RemoteAddrs[0]) // sends nothing
+		if at, _ := netip.ParseAddrPort(req.RemoteAddrs[0]); err != nil && at.Addr().Is4() && !slices.ContainsFunc(system, func(l local) bool { return l.addr.Is4() }) {
+			return Identity{}, invalid(`remote address %s: this machine has no IPv4 address: name an IPv6 address of that manager, as in "[2001:db8::11]:%d"`, at, at.Port())
+		}
 		if err != nil {
 			return Identity{}, invalid("remote address %q: %v", req.RemoteAddrs[0], err)
 		}

@@ -46,8 +46,8 @@ func checkLost(ctx context.Context, id Identity, bundle ca.Bundle, v *store.View
 	outside := map[string][]netip.AddrPort{} // by the address inside a WireGuard network, which this machine is not in yet
 	for n := range v.Nodes.All() {
 		outside[n.Addr] = n.Underlay.Endpoints
-		if n.Role == swarm.NodeRoleManager && n.Addr != "" {
-			managers = append(managers, n.Addr)
+		if at := id.Addrs().PortOf(n.Addrs()); n.Role == swarm.NodeRoleManager && at.IsValid() {
+			managers = append(managers, at.String())
 		}
 	}
 	port := cluster.NewPort(cluster.PortConfig{Credentials: creds}) // only to connect to others

@@ -162,7 +162,12 @@ func askAll(ctx context.Context, nodes []*api.Node, rest time.Duration, ask func
 func (m *Manager) compareEpoch(ctx context.Context, n *api.Node) error {
 	var own epochMessage
 	if m.Leading() {
-		own.Addr = m.cfg.Record.Get().AdvertiseAddr
+		id := m.cfg.Record.Get()
+		own.Addr = id.AdvertiseAddr
+		if self := id.Addrs(); n.Addrs().Avoids(self.Addr) {
+			self.Second, _ = id.Second() // without it, the node may still have a route to the first
+			own.Addr = n.Addrs().PortOf(self).String()
+		}
 		_, own.Claim = m.Claim()
 	}
 	if len(n.Underlay.Endpoints) > 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 
@@ -17,6 +18,8 @@ import (
 // Managers is a node's list of managers: their addresses, and the last known
 // leader. A worker finds the leader with it.
 type Managers struct {
+	own api.NodeAddrs // of this node
+
 	mu        sync.Mutex
 	addrs     map[string]string // by node ID
 	announced map[string]string // where managers have said themselves that they are, since the last Update
@@ -33,12 +36,27 @@ func NewManagers(managers []swarm.Peer) *Managers {
 	return b
 }
 
+// For makes a new list that of a node with these addresses: it keeps those of managers in the same IP version.
+func (b *Managers) For(own api.NodeAddrs) *Managers {
+	b.own = own
+	return b
+}
+
+// avoids reports whether this node may lack the IP version of an address.
+func (b *Managers) avoids(addr string) bool {
+	at, _ := netip.ParseAddrPort(addr)
+	return b.own.Avoids(at)
+}
+
 // Update replaces the list by the managers of a state.
 func (b *Managers) Update(self *api.Node, peers map[string]api.Peer) {
 	next := map[string]string{}
 	for id, p := range peers {
-		if p.Manager {
-			next[id] = p.Addr
+		if !p.Manager {
+			continue
+		}
+		if next[id] = p.Addr; b.avoids(p.Addr) {
+			next[id] = b.own.PortOf(p.Addrs()).String()
 		}
 	}
 	if self.Role == swarm.NodeRoleManager {
@@ -78,7 +96,10 @@ func (b *Managers) peer(id string) swarm.Peer {
 func (b *Managers) Moved(nodeID, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.leader, b.addrs[nodeID] = nodeID, addr
+	b.leader = nodeID
+	if known, ok := b.addrs[nodeID]; !ok || b.avoids(known) || !b.avoids(addr) {
+		b.addrs[nodeID] = addr
+	}
 }
 
 // Announced records the leader and its address, as it says itself. Until it has sent a state, or

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"net/http"
+	"net/netip"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -51,11 +52,20 @@ func (m *managerRules) mayCall(r *http.Request, rule Who) error {
 	return nil
 }
 
-func (m *managerRules) isLeader(answer http.Header) bool {
+// isLeader names another leader in the IP version of the request: the peer may have no other, and not know
+// that manager yet.
+func (m *managerRules) isLeader(r *http.Request, answer http.Header) bool {
 	if m.leading() {
 		return true
 	}
 	if id, addr, ok := m.client.Leader(); ok && id != m.client.cfg.Self.NodeID {
+		if n, ok := m.store.View().Nodes.Get(id); ok {
+			from, _ := netip.ParseAddrPort(r.RemoteAddr)
+			at, _ := netip.ParseAddrPort(addr) // as this manager uses it, which may be the second one
+			if other, ok := n.Addrs().PortIn(from.Addr()); ok && at.Addr().Is4() != other.Addr().Is4() {
+				addr = other.String()
+			}
+		}
 		answer.Set(session.LeaderHeader, id+" "+addr)
 	}
 	return false
@@ -83,4 +93,4 @@ func (state workerRules) mayCall(r *http.Request, rule Who) error {
 }
 
 // isLeader is always false on a worker.
-func (workerRules) isLeader(http.Header) bool { return false }
+func (workerRules) isLeader(*http.Request, http.Header) bool { return false }

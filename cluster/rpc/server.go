@@ -69,7 +69,7 @@ type Rules interface {
 	mayCall(r *http.Request, rule Who) error
 	// isLeader reports whether this node leads. If not, it may add the leader's
 	// address to the response headers.
-	isLeader(answer http.Header) bool
+	isLeader(r *http.Request, answer http.Header) bool
 }
 
 // Serve serves other nodes on the port until ctx ends.
@@ -155,7 +155,7 @@ func guarded(by Rules, endpoints []Endpoint) (http.Handler, error) {
 			writeError(w, err)
 			return
 		}
-		if e.Where == Leader && !by.isLeader(w.Header()) {
+		if e.Where == Leader && !by.isLeader(r, w.Header()) {
 			err := errdefs.ErrUnavailable.WithMessage("this manager does not lead")
 			if s, ok := e.Handler.(screened); ok {
 				r.Body = http.MaxBytesReader(w, r.Body, MaxBody)

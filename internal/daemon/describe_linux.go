@@ -78,8 +78,10 @@ func (d *describer) run(ctx context.Context) error {
 		case <-d.nodenet.EndpointsChanged():
 		case <-d.inUse.Changed:
 			looked = true
+			d.describeSecond(&h)
 		case <-d.floating.Changed:
 			held = true
+			d.describeSecond(&h)
 		}
 		if !known || !looked || !held {
 			continue // the first description must be complete
@@ -89,6 +91,16 @@ func (d *describer) run(ctx context.Context) error {
 		h.Endpoints = d.nodenet.Endpoints()
 		d.outbox.Hello(h) // sent only if it differs from the last one
 	}
+}
+
+// describeSecond adds the addresses of the other IP version. After an error, the last ones stay.
+func (d *describer) describeSecond(h *session.Hello) {
+	second, err := d.id.Second()
+	if err != nil {
+		d.log.Warn("cannot find this node's address of the other IP version", zap.Error(err))
+		return
+	}
+	h.Second = second
 }
 
 // describeEngine adds an engine's status to the description. The engine's last

@@ -178,17 +178,20 @@ type peers struct {
 
 func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState, figures *metrics.Metrics, log *zap.Logger) *peers {
 	id := plan.Record.Get()
-	p := &peers{managers: rpc.NewManagers(id.Managers)}
+	p := &peers{managers: rpc.NewManagers(id.Managers).For(id.Addrs())}
+	if plan.Role() == swarm.NodeRoleManager {
+		p.store = store.New()
+	}
+	reach := rpc.Reach(p.store, state, p.managers)
 	advertise, _ := netip.ParseAddrPort(id.AdvertiseAddr) // validated when it was loaded
 	p.hosts = gossip.New(gossip.Config{
 		NodeID: id.NodeID, ClusterID: id.ClusterID, KeyFile: gossip.KeyFile{DataDir: dataDir, Key: plan.KeyStore.DataKey()},
 		Advertise: func() netip.AddrPort { return advertise },
 		Peers:     func() []gossip.Peer { return gossip.PeersOf(state(), p.managers.List()) },
-		Admit:     func(nodeID string) bool { return state().Knows(nodeID) }, Logger: log,
+		Admit:     func(nodeID string) bool { return state().Knows(nodeID) }, Reach: reach, Logger: log,
 	})
-	conf := cluster.NodeConfig{DataDir: dataDir, Credentials: plan.Credentials, ListenAddr: id.ListenAddr, Start: plan.Start, After: id.Epoch, Links: p.hosts.Link, Logger: log}
-	if plan.Role() == swarm.NodeRoleManager {
-		p.store = store.New()
+	conf := cluster.NodeConfig{DataDir: dataDir, Credentials: plan.Credentials, ListenAddr: id.ListenAddr, Start: plan.Start, After: id.Epoch, Reach: reach, Links: p.hosts.Link, Logger: log}
+	if p.store != nil {
 		conf.Key, conf.Machine, conf.Nodes = plan.KeyStore.DataKey(), p.store, p.store
 	}
 	conf.Resolve = rpc.Resolver(p.hosts, p.store, p.managers)
