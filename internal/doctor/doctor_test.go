@@ -180,10 +180,11 @@ func TestFindings(t *testing.T) {
 		"renewal just due": {func(f *Facts) { f.Member.Certificate.Renew = now.Add(-time.Minute) }, CheckCertificate, OK, "ends in 90 days"},
 		"root ends":        {func(f *Facts) { f.Member.Certificate.RootsUntil = now.AddDate(0, 0, 9) }, CheckCertificate, Warn, "shoal swarm ca --rotate"},
 
-		"TCP there":   {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "i/o timeout" }, CheckReach, Fail, "n1 -> n2: TCP 10.0.0.2:2377: i/o timeout"},
-		"daemon down": {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "connection refused" }, CheckReach, Fail, "start the daemon on n2"},
-		"peer mute":   {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "x" }, CheckReach, Warn, "shoal doctor"},
-		"peer gone":   {func(f *Facts) { p := &f.Member.Peers[0]; p.Outbound.TCP.Error, p.Gossip = "x", "gone" }, CheckReach, Warn, "no sign of life"},
+		"no common version": {func(f *Facts) { f.Member.Peers[0] = Peer{Hostname: "n2", DataPath: "[fd00::2]:4789", Apart: true} }, CheckReach, Fail, "n1 has IPv4 alone, and n2 IPv6 alone"},
+		"TCP there":         {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "i/o timeout" }, CheckReach, Fail, "n1 -> n2: TCP 10.0.0.2:2377: i/o timeout"},
+		"daemon down":       {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "connection refused" }, CheckReach, Fail, "start the daemon on n2"},
+		"peer mute":         {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "x" }, CheckReach, Warn, "shoal doctor"},
+		"peer gone":         {func(f *Facts) { p := &f.Member.Peers[0]; p.Outbound.TCP.Error, p.Gossip = "x", "gone" }, CheckReach, Warn, "no sign of life"},
 		"all peers gone": {func(f *Facts) {
 			for i := range f.Member.Peers {
 				p := &f.Member.Peers[i]

@@ -113,6 +113,7 @@ type Peer struct {
 	DataPath string // host:port
 	WirePort uint16 // of WireGuard; 0 if it is not checked
 	Manager  bool
+	Apart    bool   // it has no IP version in common with this node; nothing else was checked
 	Gossip   string // state according to gossip: alive, daemon down, gone, or unknown
 
 	Outbound Direction // from this node to the peer

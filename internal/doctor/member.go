@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"shoal/internal/api"
 )
 
 const (
@@ -88,6 +90,14 @@ const anotherNode = "peer is node "
 
 // peer evaluates every port in both directions.
 func (f *findings) peer(self string, p Peer) {
+	if p.Apart {
+		four, six := p.Name(), self
+		if strings.HasPrefix(p.DataPath, "[") {
+			four, six = six, four
+		}
+		f.fail(CheckReach, p.Name(), fmt.Sprintf("%s has IPv4 alone, and %s IPv6 alone: their tasks cannot reach each other", four, six), four+" needs "+api.NeedsIPv6)
+		return
+	}
 	if strings.Contains(p.Outbound.TCP.Error, anotherNode) {
 		f.warn(CheckReach, p.Name(), "another node has its address "+p.Addr+" now",
 			`if it is gone for good, as after its host joined again or a backup was restored there: "shoal node rm --force `+p.ID+`" on a manager`)
@@ -133,7 +143,7 @@ func (f *findings) peer(self string, p Peer) {
 	}
 	switch {
 	case tried < 4:
-		f.warn(CheckReach, p.Name(), "TCP works both ways; UDP could not be checked on every port (gossip says: "+p.Gossip+")", "see that the daemons have CAP_NET_RAW and the nodes IPv4 addresses")
+		f.warn(CheckReach, p.Name(), "TCP works both ways; UDP could not be checked on every port (gossip says: "+p.Gossip+")", "see that the daemons have CAP_NET_RAW")
 	case p.Gossip != "alive" && p.Gossip != "":
 		f.warn(CheckReach, p.Name(), "every port is open both ways, and gossip says: "+p.Gossip, `run this again in a moment; if it stays, run "shoal doctor" there: it may be a manager with an old state`)
 	default:

@@ -41,9 +41,9 @@ func NewProbeID() (id ProbeID) {
 
 // Probes sends and receives probes.
 type Probes struct {
-	in   *net.IPConn
-	out  *net.UDPConn
-	done chan struct{}
+	in        []*net.IPConn // for each IP version of the kernel
+	out       *net.UDPConn
+	listening sync.WaitGroup
 
 	mu    sync.Mutex
 	heard map[probe]bool
@@ -56,45 +56,54 @@ type probe struct {
 
 // OpenProbes starts to receive probes. It needs CAP_NET_RAW.
 func OpenProbes(ctx context.Context) (*Probes, error) {
-	in, err := new(net.ListenConfig).ListenPacket(ctx, "ip4:udp", "0.0.0.0")
+	out, err := new(net.ListenConfig).ListenPacket(ctx, "udp", ":0")
 	if err != nil {
-		return nil, fmt.Errorf("listen for probes: %w", err)
+		return nil, fmt.Errorf("open a socket for probes: %w", err)
 	}
-	out, err := new(net.ListenConfig).ListenPacket(ctx, "udp4", "0.0.0.0:0")
+	p := &Probes{out: out.(*net.UDPConn), heard: map[probe]bool{}}
+	if err = p.open(ctx, IPv4); err == nil && HasIPv6() {
+		err = p.open(ctx, IPv6)
+	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open a socket for probes: %w", err), in.Close())
+		p.Close()
+		return nil, err
 	}
-	p := &Probes{in: in.(*net.IPConn), out: out.(*net.UDPConn), done: make(chan struct{}), heard: map[probe]bool{}}
-	if err := p.filter(); err != nil {
-		return nil, errors.Join(err, in.Close(), out.Close())
-	}
-	go p.listen()
 	return p, nil
 }
 
-// filter makes the kernel drop all other UDP packets on the raw socket.
-func (p *Probes) filter() error {
+// open receives the probes of one IP version. The kernel drops all other UDP packets on the raw socket.
+func (p *Probes) open(ctx context.Context, f Family) error {
+	network, header := "ip4:udp", bpf.Instruction(bpf.LoadMemShift{Off: 0}) // the length of the IP header
+	if f == IPv6 {
+		network, header = "ip6:udp", bpf.LoadConstant{Dst: bpf.RegX} // its packets come without one
+	}
+	conn, err := new(net.ListenConfig).ListenPacket(ctx, network, "")
+	if err != nil {
+		return fmt.Errorf("listen for probes: %w", err)
+	}
+	in := conn.(*net.IPConn)
+	p.in = append(p.in, in)
 	program, err := bpf.Assemble([]bpf.Instruction{
-		bpf.LoadMemShift{Off: 0}, // the length of the IP header
+		header,
 		bpf.LoadIndirect{Off: udpHeader + probeHeader, Size: 4},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(probeMagic[:]), SkipFalse: 1},
 		bpf.RetConstant{Val: 1 << 16},
 		bpf.RetConstant{Val: 0},
 	})
 	if err == nil {
-		err = ipv4.NewPacketConn(p.in).SetBPF(program)
+		err = ipv4.NewPacketConn(in).SetBPF(program) // an option of all sockets
 	}
 	if err != nil {
 		return fmt.Errorf("filter probes: %w", err)
 	}
+	p.listening.Go(func() { p.listen(in) })
 	return nil
 }
 
-func (p *Probes) listen() {
-	defer close(p.done)
+func (p *Probes) listen(in *net.IPConn) {
 	buf := make([]byte, 256)
 	for {
-		n, _, err := p.in.ReadFrom(buf)
+		n, _, err := in.ReadFrom(buf)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -130,7 +139,9 @@ func (p *Probes) Heard(id ProbeID, way byte) bool {
 
 // Close stops receiving.
 func (p *Probes) Close() {
-	_ = p.in.Close()
+	for _, in := range p.in {
+		_ = in.Close()
+	}
 	_ = p.out.Close()
-	<-p.done
+	p.listening.Wait()
 }

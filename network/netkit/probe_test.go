@@ -30,7 +30,7 @@ func TestProbes(t *testing.T) {
 		t.Fatal("two examinations have one number")
 	}
 	nobody := netip.MustParseAddrPort("127.0.0.1:4789")
-	for way, to := range map[byte]netip.AddrPort{1: owner.LocalAddr().(*net.UDPAddr).AddrPort(), 2: nobody} {
+	for way, to := range map[byte]netip.AddrPort{1: owner.LocalAddr().(*net.UDPAddr).AddrPort(), 2: nobody, 4: netip.MustParseAddrPort("[::1]:4789")} {
 		deadline := time.After(30 * time.Second)
 		for !p.Heard(id, way) {
 			p.Send(to, id, way)

@@ -1,6 +1,7 @@
 package collect
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -153,7 +154,7 @@ func (n *Node) peer(nodeID string) (p api.Peer, tunnels uint32, err error) {
 
 func peerOf(n *api.Node) api.Peer {
 	at, _ := netip.ParseAddr(n.DataPath) // if it is invalid, that port is not checked
-	return api.Peer{NodeID: n.ID, Hostname: n.Description.Hostname, Addr: n.Addr, Manager: n.Role == swarm.NodeRoleManager, DataPath: at, WireGuard: n.WireGuard}
+	return api.Peer{NodeID: n.ID, Hostname: n.Description.Hostname, Addr: n.Addr, Manager: n.Role == swarm.NodeRoleManager, DataPath: at, Second: n.Second, WireGuard: n.WireGuard}
 }
 
 func isClosed(c <-chan struct{}) bool {
@@ -170,13 +171,13 @@ type targets map[byte]netip.AddrPort
 
 func (n *Node) targets(p api.Peer, tunnels uint32, wire bool) targets {
 	t := targets{}
-	if a, err := netip.ParseAddrPort(n.peerAddr(p)); err == nil && a.Addr().Is4() {
+	if a, err := netip.ParseAddrPort(n.peerAddr(p)); err == nil {
 		t[wayGossip] = a
 	}
-	if p.DataPath.Is4() && tunnels != 0 {
-		t[wayTunnel] = netip.AddrPortFrom(p.DataPath, uint16(tunnels))
+	if at := cmp.Or(n.addrs().TunnelTo(p.Addrs()), p.DataPath); at.IsValid() && tunnels != 0 {
+		t[wayTunnel] = netip.AddrPortFrom(at, uint16(tunnels))
 		if wire {
-			t[wayWire] = netip.AddrPortFrom(p.DataPath, overlay.WirePort(uint16(tunnels)))
+			t[wayWire] = netip.AddrPortFrom(at, overlay.WirePort(uint16(tunnels)))
 		}
 	}
 	return t
@@ -208,7 +209,18 @@ func (n *Node) peerAddr(p api.Peer) string {
 	if addr, ok := n.Hosts.Addr(p.NodeID); ok {
 		return addr
 	}
+	if at := n.addrs().PortOf(p.Addrs()); at.IsValid() {
+		return at.String()
+	}
 	return p.Addr
+}
+
+// addrs returns this node's addresses as the managers know them; zero before their first state.
+func (n *Node) addrs() api.NodeAddrs {
+	if s := n.State(); s != nil {
+		return s.Node.Addrs()
+	}
+	return api.NodeAddrs{}
 }
 
 // tryTCP connects to a node and closes the connection.
@@ -224,6 +236,10 @@ func (n *Node) tryTCP(ctx context.Context, p api.Peer) error {
 func (n *Node) examine(ctx context.Context, probes *netkit.Probes, p api.Peer, tunnels uint32, wire bool) doctor.Peer {
 	out := doctor.Peer{
 		ID: p.NodeID, Hostname: p.Hostname, Addr: n.peerAddr(p), Manager: p.Manager, Gossip: n.Hosts.Reachability(p.NodeID).String(),
+	}
+	if own := n.addrs(); own.Apart(p.Addrs()) {
+		out.Apart, out.DataPath = true, netip.AddrPortFrom(p.DataPath, uint16(tunnels)).String()
+		return out
 	}
 	out.Outbound.TCP.Tried = true
 	id, udp := netkit.NewProbeID(), n.targets(p, tunnels, wire)

@@ -121,6 +121,7 @@ func TestEncryptedNetwork(t *testing.T) {
 		ask.more(t, 5)
 		ask.unharmed(t)
 	})
+	t.Run("a node has IPv6 alone", func(t *testing.T) { joinWithIPv6Alone(t, bed) })
 
 	ask := keepAsking(t, from, to)
 	ask.more(t, 1)

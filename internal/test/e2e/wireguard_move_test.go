@@ -63,4 +63,6 @@ func TestMoveToWireGuard(t *testing.T) {
 	// From now on a node may be anywhere.
 	testbed.Behind(t, testbed.PortRestricted, h3)
 	served(t, bed.Client(), url(h1, "8080"), 2)
+	dropIPv4(t, h2) // and h3 has no IPv6: h1 relays
+	served(t, bed.Client(), byIPv6(url(h2, "8080")), 2)
 }

@@ -1,0 +1,67 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"shoal/internal/doctor"
+	"shoal/internal/test/testbed"
+)
+
+func dropIPv4(t *testing.T, h *testbed.Host) {
+	t.Helper()
+	testbed.Must(t, h.Run(t.Context(), "ip", "-4", "addr", "flush", "dev", "eth0"))
+}
+
+// joinWithIPv6Alone has the third host of a running cluster, whose nodes use IPv4, join again without IPv4, as a
+// manager. The global services web and plain are on the networks closed and open.
+func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
+	h1, h2, h3 := bed.Host(0), bed.Host(1), bed.Host(2)
+	testbed.Must(t, h3.Shoal("swarm", "leave"))
+	testbed.Must(t, h1.Shoal("node", "rm", "--force", "h3"))
+	testbed.Must(t, h1.Shoal("node", "promote", "h2"))
+	dropIPv4(t, h3)
+	token := strings.TrimSpace(testbed.Must(t, h1.Shoal("swarm", "join-token", "-q", "manager")))
+	refused(t, h3.Shoal("swarm", "join", "--token", token, h1.IP.String()), "has no IPv4 address", "name an IPv6 address")
+	// h2 does not lead, and must name the leader's IPv6 address.
+	testbed.Eventually(t, patience, func() error { return h2.Shoal("node", "ls").Err() })
+	testbed.Must(t, h3.Shoal("swarm", "join", "--token", token, h2.IPv6().String()))
+
+	whole := func() {
+		t.Helper()
+		for service, way := range map[string][2]string{"web": {"closed", "/confidential"}, "plain": {"open", "/readable"}} {
+			testbed.Eventually(t, patience, running(t, h3, service, 3))
+			spots := spotsOf(t, bed, service)
+			for _, from := range spots {
+				for _, to := range spots {
+					testbed.Eventually(t, patience, func() error {
+						_, err := inside(from.host, from.id, "get", "http://"+to.addrs[way[0]]+way[1])
+						return err
+					})
+				}
+			}
+		}
+		for _, h := range bed.Hosts() {
+			testbed.Eventually(t, patience, well(h))
+		}
+	}
+	whole()
+
+	// An image that only h1 has, and clients of both versions.
+	dir := t.TempDir()
+	stack{dir: dir, m: h1}.write(t, "Dockerfile", "FROM "+testbed.WebV1+"\nCOPY Dockerfile /\n")
+	testbed.Must(t, h1.EngineDocker("build", "-q", "-t", "127.0.0.1:9/own:v1", dir))
+	create(t, h1, "--name", "own", "--mode", "global", "--publish", "8080:80", "127.0.0.1:9/own:v1")
+	served(t, bed.Client(), url(h1, "8080"), 3)
+	served(t, bed.Client(), byIPv6(url(h3, "8080")), 3)
+
+	restart(t, h3) // it finds the managers by what it has saved
+	restart(t, h1) // another manager leads
+	whole()
+
+	address := h2.IPv6().String() + "/120"
+	testbed.Must(t, h2.Run(t.Context(), "ip", "addr", "del", address, "dev", "eth0"))
+	finds(t, h2, doctor.CheckReach, "h2 has IPv4 alone, and h3 IPv6 alone")
+	testbed.Must(t, h2.Run(t.Context(), "ip", "addr", "add", address, "dev", "eth0", "nodad"))
+	testbed.Eventually(t, patience, well(h2))
+}
