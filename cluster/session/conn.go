@@ -37,7 +37,7 @@ type conn struct {
 	at      atomic.Pointer[round]           // that the session has read last; nil before
 
 	told     atomic.Pointer[timing] // what the node was sent last; nil before the Welcome
-	nextBeat atomic.Int64           // by clock; 0 if the leader sends no heartbeats by itself
+	lastBeat atomic.Int64           // by clock: when the node was last sent something that counts as a heartbeat
 	beatDue  atomic.Bool            // the next turn sends something in any case
 	delivery delivery
 }

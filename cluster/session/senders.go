@@ -112,7 +112,7 @@ func (s *Server) sendHeartbeats(ctx context.Context) error {
 		case <-ticker.C:
 			soon := clock() + int64(step/10) // the last one may have been a little late
 			for _, c := range s.all() {
-				if due := c.nextBeat.Load(); due != 0 && due <= soon {
+				if t := c.told.Load(); t != nil && !t.metered && c.lastBeat.Load()+int64(t.interval()) <= soon {
 					c.heartbeat()
 				}
 			}
@@ -131,17 +131,8 @@ func (c *conn) heartbeat() {
 		c.server.senders.wake(c)
 		return
 	}
-	c.planBeat()
+	c.lastBeat.Store(clock())
 	if !c.delivery.busy() {
 		c.delivery.send(leaderBeat)
 	}
-}
-
-// planBeat notes that the node is sent something that counts as a heartbeat.
-func (c *conn) planBeat() {
-	var due int64
-	if t := c.told.Load(); !t.metered {
-		due = clock() + int64(t.interval())
-	}
-	c.nextBeat.Store(due)
 }

@@ -24,8 +24,8 @@ func (w *writer) begin(s *stream) {
 	if cl := w.server.cfg.Store.View().Cluster(); cl != nil {
 		hello.ClusterID, hello.DataPathPort, hello.AddrPools = cl.ID, cl.DataPathPort, cl.Pools()
 	}
+	w.lastBeat.Store(clock())
 	w.told.Store(&beats)
-	w.planBeat()
 	w.delivery.begin(s, message{frames: []leaderFrame{{Welcome: &hello}}, taken: w.done})
 }
 
@@ -52,7 +52,7 @@ func (w *writer) write() {
 		m = leaderBeat
 	}
 	m.taken = w.done
-	w.planBeat()
+	w.lastBeat.Store(clock())
 	w.delivery.send(m)
 }
 
