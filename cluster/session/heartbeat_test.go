@@ -308,7 +308,9 @@ func TestSeveralAgree(t *testing.T) {
 		t.Run(fmt.Sprint(tt.die, " of ", tt.workers), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := watch(t, tt.workers)
+				w.mu.Lock() // the monitor is running
 				w.sure = true
+				w.mu.Unlock()
 				w.beating("m0", 0)
 				var stops []func()
 				var ids []string
