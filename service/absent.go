@@ -52,7 +52,7 @@ func (p *planner) runDeadline() time.Duration {
 // that is DOWN it may go on for some time.
 func (p *planner) supersede(t *task) {
 	if p.returns(t) && !t.over() {
-		t.edit().ReplacedAt = p.now.UTC()
+		t.edit().ReplacedAt = new(p.now.UTC())
 	}
 	t.stop()
 }
@@ -62,12 +62,12 @@ func (p *planner) supersede(t *task) {
 func (p *planner) tellOverlaps() {
 	for _, s := range p.slots {
 		for _, t := range s.tasks {
-			if t.ReplacedAt.IsZero() || t.gone || !t.over() {
+			if t.ReplacedAt == nil || t.gone || !t.over() {
 				continue
 			}
-			until, replaced := t.Status.Timestamp, t.ReplacedAt
+			until, replaced := t.Status.Timestamp, *t.ReplacedAt
 			n := t.edit()
-			n.ReplacedAt = time.Time{}
+			n.ReplacedAt = nil
 			// If it has failed, that may have been when its host did.
 			ran := t.Status.State == swarm.TaskStateShutdown || t.Status.State == swarm.TaskStateComplete
 			if !ran || !until.After(replaced) {

@@ -269,7 +269,7 @@ func (p *planner) settledTask(s *slot) *task {
 		return nil
 	case only.over(): // its restart policy does not replace it
 		return only
-	case only.NodeID == "" || only.DesiredState != swarm.TaskStateRunning || !only.StartBy.IsZero() && !only.running():
+	case only.NodeID == "" || only.DesiredState != swarm.TaskStateRunning || only.StartBy != nil && !only.running():
 		return nil
 	}
 	return only

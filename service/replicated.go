@@ -228,15 +228,15 @@ func (p *planner) promote() {
 			}
 			limit := p.service.Settings().StartTimeout
 			if p.blockedByOld(s, t) {
-				if limit > 0 && t.StartBy.IsZero() { // an update does not wait for room forever
-					t.edit().StartBy = p.now.Add(limit)
+				if limit > 0 && t.StartBy == nil { // an update does not wait for room forever
+					t.edit().StartBy = new(p.now.Add(limit))
 				}
 				continue
 			}
 			n := t.edit()
 			n.DesiredState, n.Leased = swarm.TaskStateRunning, p.exclusive && p.exclusiveTask(t)
 			if limit > 0 {
-				n.StartBy = p.now.Add(limit)
+				n.StartBy = new(p.now.Add(limit))
 			}
 			if inBackoff(n) {
 				n.Status.Err = ""

@@ -159,12 +159,12 @@ func (p *planner) restart() {
 // otherwise its replacement would have no node either.
 func (p *planner) startTimedOut(t *task) bool {
 	switch {
-	case t.StartBy.IsZero() || t.running():
+	case t.StartBy == nil || t.running():
 		return false
 	case t.NodeID == "" && (!p.updating() || p.starting()):
 		return false
 	case t.StartBy.After(p.now):
-		p.replanAt(t.StartBy)
+		p.replanAt(*t.StartBy)
 		return false
 	}
 	return true

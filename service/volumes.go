@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -147,7 +146,7 @@ func (p *planner) heldByVolumes(t *task) bool {
 	pin := p.pin(t)
 	held := pin.hold || pin.wait && t.NodeID != ""
 	if held && t.NodeID == "" && t.DesiredState == swarm.TaskStateRunning {
-		t.edit().DesiredState, t.edit().StartBy = swarm.TaskStateReady, time.Time{}
+		t.edit().DesiredState, t.edit().StartBy = swarm.TaskStateReady, nil
 	}
 	return held
 }

@@ -183,63 +183,6 @@ func mountAuths(v *store.View, svc *api.Service, c *swarm.ContainerSpec) (out ma
 	return out
 }
 
-// advanceTasks compiles some of a node's tasks again, in place, and returns the frames for
-// that: a node may have hundreds, which start one after the other. ok is false if more than
-// the tasks themselves may differ; then own is as good as before.
-func advanceTasks(own *api.NodeState, v *store.View, now tables, ids map[string]bool) (frames []leaderFrame, ok bool) {
-	if len(ids) == 0 {
-		return nil, true
-	}
-	var next []*api.Assignment
-	for id, news := range ids {
-		t, ok := v.Tasks.Get(id)
-		if !ok {
-			return nil, false // the node may need less than before
-		}
-		if had := own.Tasks[id]; !news && had != nil && sameTask(had.Task, t) {
-			had.Task = t
-			continue
-		}
-		a := assignment(v, t, now)
-		if old := own.Tasks[id]; a == nil || t.NodeID != own.Node.ID || old != nil && old.Revision.ID != a.Revision.ID {
-			return nil, false
-		}
-		template := &a.Revision.Spec.TaskTemplate
-		if c := template.ContainerSpec; c != nil && len(c.Secrets)+len(c.Configs) > 0 || len(api.NodeLocalNetworks(template, v.Networks.Get)) > 0 {
-			return nil, false
-		}
-		if slices.ContainsFunc(t.Networks, func(at api.Attachment) bool { return own.Networks[at.NetworkID] == nil }) {
-			return nil, false
-		}
-		next = append(next, a)
-	}
-	known := map[*api.Revision]bool{}
-	for _, a := range next {
-		if !known[a.Revision] {
-			known[a.Revision] = true
-			if !hasRevision(own, a.Revision) {
-				frames = append(frames, leaderFrame{Revision: a.Revision})
-			}
-		}
-		if old := own.Tasks[a.Task.ID]; old == nil || !sameForNode(old, a) {
-			frames = append(frames, taskFrame(a))
-		}
-		own.Tasks[a.Task.ID] = a
-	}
-	return frames, true
-}
-
-// hasRevision reports whether a node has tasks of a revision. Most have, so this usually
-// looks at few.
-func hasRevision(own *api.NodeState, r *api.Revision) bool {
-	for _, a := range own.Tasks {
-		if a.Revision == r {
-			return true
-		}
-	}
-	return false
-}
-
 // mayAttach reports whether a node can have containers on a network, or has some.
 // If other networks of its engine use the same addresses, the node must have no
 // route to the network.

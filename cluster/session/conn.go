@@ -237,13 +237,15 @@ func (c *conn) compile(sent *subscription) (frames []leaderFrame, shared [][]byt
 	c.at.Store(r.round)
 	own, done := sent.own, false
 	if own != nil && !changed.all {
-		frames, done = advanceTasks(own, r.view, now, changed.tasks)
+		frames, done = own.advance(r.view, now, changed.tasks)
 	}
 	if !done {
-		if own = ownState(r.view, c.nodeID, now); own == nil {
+		next := ownState(r.view, c.nodeID, now)
+		if next == nil {
 			return nil, nil, 0, 0, fmt.Errorf("node %s was removed from the cluster", c.nodeID)
 		}
-		frames = diff(sent.own, own)
+		frames = diff(own.state(), next)
+		own = keep(next)
 	}
 	var clients map[string]bool
 	if set := c.clients.Load(); set != nil {

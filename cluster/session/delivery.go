@@ -2,7 +2,6 @@ package session
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"shoal/internal/leanjson"
 	"shoal/internal/spool"
 )
 
@@ -194,9 +194,11 @@ func encode(frames ...leaderFrame) []byte {
 }
 
 func encodeTo(b *bytes.Buffer, f *leaderFrame) {
-	if err := json.NewEncoder(b).Encode(f); err != nil {
+	text, err := leanjson.Append(b.AvailableBuffer(), f)
+	if err != nil {
 		panic("session: " + err.Error()) // the types have no values that JSON lacks
 	}
+	b.Write(append(text, '\n'))
 }
 
 // check returns an error if the node reads too little. behind returns how many bytes of

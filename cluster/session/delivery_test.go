@@ -216,7 +216,7 @@ func TestMessagesStayWhole(t *testing.T) {
 	var want, got strings.Builder
 	for i, size := range []int{1, deliveryPart - 1, 0, deliveryPart, 3*deliveryPart + 1, 7} {
 		text := strings.Repeat(fmt.Sprint(i), size)
-		end := commit{Index: uint64(size), Number: uint64(i + 1), Quiet: i%2 == 0}
+		end := commit{Index: uint64(size + 1), Number: uint64(i + 1), Quiet: i%2 == 0}
 		d.send(message{encoded: [][]byte{[]byte(text), []byte("\n")}, frames: []leaderFrame{{TaskGone: text}, {Beat: true}}, commit: end})
 		want.WriteString(text + "\n" + string(encode(leaderFrame{TaskGone: text}, leaderFrame{Beat: true}, leaderFrame{Commit: &end})))
 	}

@@ -68,7 +68,7 @@ func diffTasks(out []leaderFrame, old, next *api.NodeState) []leaderFrame {
 		}
 	}
 	for id, a := range next.Tasks {
-		if o := old.Tasks[id]; o == nil || !sameForNode(o, a) {
+		if o := old.Tasks[id]; o == nil || !sameTerms(o, a) || !sameTask(o.Task, a.Task) {
 			out = append(out, taskFrame(a))
 		}
 	}
@@ -93,11 +93,12 @@ func revisions(s *api.NodeState) map[string]*api.Revision {
 	return m
 }
 
-// sameForNode ignores a task's status, because the node itself reported that.
-func sameForNode(a, b *api.Assignment) bool {
-	return a.RegistryAuth == b.RegistryAuth && a.ClusterAuth == b.ClusterAuth && reflect.DeepEqual(a.MountAuths, b.MountAuths) && a.Draining == b.Draining && reflect.DeepEqual(a.AllowFrom, b.AllowFrom) && a.Scope.Equal(b.Scope) && a.Stay == b.Stay && sameTask(a.Task, b.Task)
+// sameTerms reports whether two assignments are the same, apart from their tasks and revisions.
+func sameTerms(a, b *api.Assignment) bool {
+	return a.RegistryAuth == b.RegistryAuth && a.ClusterAuth == b.ClusterAuth && reflect.DeepEqual(a.MountAuths, b.MountAuths) && a.Draining == b.Draining && reflect.DeepEqual(a.AllowFrom, b.AllowFrom) && a.Scope.Equal(b.Scope) && a.Stay == b.Stay
 }
 
+// sameTask ignores a task's status, because the node itself reported that.
 func sameTask(a, b *api.Task) bool {
 	return a == b || a.DesiredState == b.DesiredState && a.Revision == b.Revision && reflect.DeepEqual(a.Networks, b.Networks)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/api"
+	"shoal/internal/leanjson"
 )
 
 // maxFrame bounds a frame, in bytes. The largest possible object is one raft entry
@@ -232,7 +233,7 @@ func (f *frameReader) next(v any) error {
 		n.Beat = true
 		return nil
 	}
-	if err := json.Unmarshal(f.s.Bytes(), v); err != nil {
+	if err := leanjson.Unmarshal(f.s.Bytes(), v); err != nil {
 		return fmt.Errorf("decode frame: %w", err)
 	}
 	return nil

@@ -99,9 +99,9 @@ func (w *writer) postpone() bool {
 }
 
 // restricts reports whether a task of a node accepts only some clients, which it must know.
-func restricts(own *api.NodeState) bool {
-	for _, a := range own.Tasks {
-		if a.AllowFrom == nil || *a.AllowFrom != "" {
+func restricts(own *ownPart) bool {
+	for _, t := range own.tasks {
+		if from := t.terms.AllowFrom; from == nil || *from != "" {
 			return true
 		}
 	}

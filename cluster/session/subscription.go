@@ -3,16 +3,14 @@ package session
 import (
 	"maps"
 	"strings"
-
-	"shoal/internal/api"
 )
 
 // subscription is what a node was sent: its own part of the state, and the journal up to
 // a round.
 type subscription struct {
 	nodeID string
-	at     *round         // nil: nothing
-	own    *api.NodeState // without what the journal has
+	at     *round   // nil: nothing
+	own    *ownPart // without what the journal has
 	packs  *packs
 	has    *digest // what the node had before this session; nil if nothing
 
@@ -21,11 +19,11 @@ type subscription struct {
 
 // catchUp returns the frames that bring the node to a later round. own is its part as of
 // that round, and clients are the services that clients reach through it.
-func (s *subscription) catchUp(to *snapshot, own *api.NodeState, clients map[string]bool) (out [][]byte) {
+func (s *subscription) catchUp(to *snapshot, own *ownPart, clients map[string]bool) (out [][]byte) {
 	send := func(data []byte) { out = append(out, data) }
 	before, now := s.reader, s.reader
 	if own != s.own || !maps.Equal(clients, before.clients) {
-		now = &reader{home: s.nodeID, networks: newNetworkSet(own.Networks), group: subsetHash(s.nodeID), clients: clients}
+		now = &reader{home: s.nodeID, networks: newNetworkSet(own.rest.Networks), group: subsetHash(s.nodeID), clients: clients}
 	}
 	if s.at == nil {
 		s.reader = now
@@ -67,7 +65,7 @@ func (r *reader) like(o *reader) bool {
 }
 
 // resumes reports whether the node has all that a session would begin with.
-func (s *subscription) resumes(to *snapshot, own *api.NodeState) bool {
+func (s *subscription) resumes(to *snapshot, own *ownPart) bool {
 	if s.has == nil {
 		return false
 	}
@@ -115,13 +113,13 @@ func (s *subscription) shared(out [][]byte, at *round, part section, read func(r
 }
 
 // ownBackends sends the backends that the node runs and that its packs lack.
-func (s *subscription) ownBackends(to *snapshot, own *api.NodeState, send func([]byte)) {
+func (s *subscription) ownBackends(to *snapshot, own *ownPart, send func([]byte)) {
 	if len(to.large) == 0 {
 		return
 	}
 	all := s.all(to.round)
-	for id, a := range own.Tasks {
-		e := to.shared.endpoints.get(a.Task.ServiceID)
+	for id, t := range own.tasks {
+		e := to.shared.endpoints.get(t.task.ServiceID)
 		if !e.neededBy(s.reader) || e.to.near(s.reader) {
 			continue
 		}

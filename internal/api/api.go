@@ -377,6 +377,11 @@ type Task struct {
 	// Unhealthy is set on a running task that its node is about to stop. The status has
 	// no field for this: its Err is only for people.
 	Unhealthy bool `json:",omitempty"`
+	// Leave is set on a task that is to move: it runs until its replacement does.
+	Leave bool `json:",omitempty"`
+	// Leased is set while the task has the lease of an exclusive service, without which its node
+	// does not run it.
+	Leased bool `json:",omitempty"`
 	// Exposed is the only TCP port that the image exposes, if the service has HTTP routes or may
 	// sleep; 0 if there is none, or several.
 	Exposed uint16 `json:",omitempty"`
@@ -385,17 +390,12 @@ type Task struct {
 	MustListen []uint16 `json:",omitempty"`
 	// Listening is what the task's node found on its ports; nil if it has not looked.
 	Listening *Listening `json:",omitempty"`
-	// Leave is set on a task that is to move: it runs until its replacement does.
-	Leave bool `json:",omitempty"`
-	// Leased is set while the task has the lease of an exclusive service, without which its node
-	// does not run it.
-	Leased bool `json:",omitempty"`
-	// StartBy is the deadline for the task to be running. It is zero if its service has
+	// StartBy is the deadline for the task to be running. It is nil if its service has
 	// no start timeout, or while the task is not yet meant to run.
-	StartBy time.Time `json:",omitzero"`
+	StartBy *time.Time `json:",omitempty"`
 	// ReplacedAt is when another task of the slot began to run because this one's node was
 	// DOWN. If it is still at work later, both ran at the same time. Only jobs use it.
-	ReplacedAt time.Time `json:",omitzero"`
+	ReplacedAt *time.Time `json:",omitempty"`
 	// Iteration is the run of a job that the task belongs to; nil if its service is not
 	// a job. Such a task is meant to complete: if its desired state here is RUNNING,
 	// clients see "complete".

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"math"
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
@@ -15,7 +14,8 @@ import (
 const (
 	usualHeap    = 256 << 20 // up to here, Go's default applies
 	usualPercent = 100
-	percentStep  = 5 // each change stops the process for a moment
+	leastPercent = 20 // with less, collecting would take most of a busy leader's time
+	percentStep  = 5  // each change stops the process for a moment
 
 	// A small heap would be collected many times per second while the process allocates much. Until that
 	// is over, it may have the garbage of a second, up to this.
@@ -23,15 +23,15 @@ const (
 	leastHeap   = 16 << 20 // a smaller one counts as this, as it may soon be larger
 )
 
-// gcPercent returns by how much a heap may grow before the next collection, see GOGC. The
-// growth in bytes increases with the square root of what is in use: this balances the memory
-// with the effort for collecting. rate is how many bytes are allocated per second.
+// gcPercent returns by how much a heap may grow before the next collection, see GOGC. A large
+// one may have as much garbage as a usual one, or leastPercent. rate is how many bytes are
+// allocated per second.
 func gcPercent(inUse, rate uint64) int {
 	if inUse <= usualHeap {
 		return usualPercent * int(max(1, min(rate, busyGarbage)/max(inUse, leastHeap)))
 	}
-	percent := usualPercent * math.Sqrt(usualHeap/float64(inUse))
-	return max(percentStep, int(percent)/percentStep*percentStep)
+	percent := int(usualPercent * usualHeap / inUse)
+	return max(leastPercent, percent/percentStep*percentStep)
 }
 
 // limitHeap applies gcPercent until ctx ends, unless the user has set how Go collects garbage.
