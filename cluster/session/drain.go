@@ -27,11 +27,13 @@ type tables struct {
 	// held has the tasks that some node may still send connections to, each with
 	// the first generation without it.
 	held map[string]uint64
+	// oldest is the lowest generation in held. Every acknowledgment is compared with it.
+	oldest uint64
 }
 
 // refresh returns the tables with other endpoints, which some tasks have left.
 func (t tables) refresh(v *store.View, now endpoints, left []string, all bool) tables {
-	next := tables{endpoints: now, generation: t.generation, held: t.held}
+	next := tables{endpoints: now, generation: t.generation, held: t.held, oldest: t.oldest}
 	if all {
 		// A new leader does not know which nodes have applied the removal of a task
 		// that was stopping before.
@@ -59,7 +61,15 @@ func (t tables) refresh(v *store.View, now endpoints, left []string, all bool) t
 			delete(next.held, id) // nothing left to stop
 		}
 	}
-	return next
+	return next.withOldest()
+}
+
+func (t tables) withOldest() tables {
+	t.oldest = t.generation
+	for _, g := range t.held {
+		t.oldest = min(t.oldest, g)
+	}
+	return t
 }
 
 // release returns the tables without the tasks that every node has removed, where
@@ -78,7 +88,7 @@ func (t tables) release(applied uint64) (next tables, released []string) {
 	for _, id := range released {
 		delete(next.held, id)
 	}
-	return next, released
+	return next.withOldest(), released
 }
 
 // draining reports whether a task that must stop may still get new connections:
@@ -98,8 +108,7 @@ func stopping(t *api.Task) bool { return !api.Before(t.DesiredState, swarm.TaskS
 // releaseDrained releases the tasks that no node sends connections to any more, and
 // wakes their nodes' sessions.
 func (s *Server) releaseDrained(v *store.View) {
-	held := s.now().held
-	if len(held) == 0 || s.stillBlocked(slices.Min(slices.Collect(maps.Values(held)))) {
+	if now := s.now(); len(now.held) == 0 || s.stillBlocked(now.oldest) {
 		return
 	}
 	waited := s.nodesToWaitFor(v) // outside the lock: it calls gossip, which may be calling this server

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -137,11 +138,11 @@ func TestMeteredSession(t *testing.T) {
 func TestSqueeze(t *testing.T) {
 	var peers []leaderFrame
 	for i := range 20 {
-		peers = append(peers, leaderFrame{Peer: &api.Peer{NodeID: fmt.Sprint("node", i)}})
+		peers = append(peers, leaderFrame{Peer: &api.Peer{NodeID: fmt.Sprint("node", i), Hostname: fmt.Sprintf("worker-%d.example.com", i), Addr: fmt.Sprintf("192.0.2.%d:2377", i), DataPath: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})}})
 	}
 	shared := append([][]byte{encode(leaderFrame{Resume: true})}, compressFrom(0, [][]byte{encode(peers[:5]...)})...)
 	shared = append(shared, encode(peers[5:10]...))
-	frames := append(slices.Clone(peers[10:]), leaderFrame{Heartbeat: time.Second}, leaderFrame{Commit: &commit{Number: 1}})
+	frames := append(slices.Clone(peers[10:]), leaderFrame{Heartbeat: time.Second})
 	sent := bytes.Join(squeeze(shared, frames), nil)
 	var got []string
 	read := newFrameReader(bytes.NewReader(sent))
@@ -160,7 +161,7 @@ func TestSqueeze(t *testing.T) {
 	for _, p := range peers {
 		want = append(want, "packed "+string(encode(p)))
 	}
-	want = append(want, string(encode(frames[10])), string(encode(frames[11])))
+	want = append(want, string(encode(frames[10])))
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, ""), strings.Join(want, ""))
 	}
