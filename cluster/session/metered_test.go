@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"

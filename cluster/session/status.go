@@ -3,7 +3,9 @@ package session
 import (
 	"context"
 	"errors"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
@@ -32,45 +34,34 @@ type statusWriter struct {
 	log   *zap.Logger
 
 	mu     sync.Mutex
-	queued map[string]reported // by task ID: the newest report
+	queued map[string]*report // by task ID: the newest report
 	ready  notify.Chan
 }
 
-type reported struct {
+type report struct {
 	nodeID string
 	api.TaskReport
 }
 
 func newStatusWriter(s *store.Store, log *zap.Logger) *statusWriter {
-	return &statusWriter{store: s, log: log, queued: map[string]reported{}, ready: notify.NewChan()}
+	return &statusWriter{store: s, log: log, queued: map[string]*report{}, ready: notify.NewChan()}
 }
 
 func (w *statusWriter) add(nodeID string, r api.TaskReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r.Status.Err, r.Status.Message = brief(r.Status.Err), brief(r.Status.Message)
-	w.queued[r.TaskID] = reported{nodeID, r}
+	w.queued[r.TaskID] = &report{nodeID, r}
 	w.ready.Notify()
 }
 
-func (w *statusWriter) take() []report {
+// take returns all reports in the order of the store, where neighbors share the nodes of its trees.
+func (w *statusWriter) take() []*report {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	var batch []report
-	for id, r := range w.queued {
-		if len(batch) == maxStatuses {
-			w.ready.Notify()
-			break
-		}
-		batch = append(batch, report{id, r})
-		delete(w.queued, id)
-	}
-	return batch
-}
-
-type report struct {
-	taskID string
-	reported
+	queued := w.queued
+	w.queued = map[string]*report{}
+	w.mu.Unlock()
+	return slices.SortedFunc(maps.Values(queued), func(a, b *report) int { return strings.Compare(a.TaskID, b.TaskID) })
 }
 
 // brief truncates a text to maxStatusText.
@@ -90,8 +81,10 @@ func (w *statusWriter) run(ctx context.Context) error {
 			return ctx.Err()
 		case <-w.ready:
 		}
-		if err := w.write(ctx, w.take()); err != nil {
-			return err
+		for batch := range slices.Chunk(w.take(), maxStatuses) {
+			if err := w.write(ctx, batch); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -99,10 +92,10 @@ func (w *statusWriter) run(ctx context.Context) error {
 // write stores a batch, in halves if it does not fit into one raft entry. A single
 // status that does not fit cannot come from a working node: it is dropped, because
 // it would block all others.
-func (w *statusWriter) write(ctx context.Context, batch []report) error {
+func (w *statusWriter) write(ctx context.Context, batch []*report) error {
 	err := w.store.Update(ctx, func(tx *store.Tx) error {
 		for _, r := range batch {
-			if t := withStatus(tx, r.taskID, r.reported); t != nil {
+			if t := withStatus(tx, r); t != nil {
 				if err := tx.Put(t); err != nil {
 					return err
 				}
@@ -114,7 +107,7 @@ func (w *statusWriter) write(ctx context.Context, batch []report) error {
 		return err
 	}
 	if len(batch) == 1 {
-		w.log.Error("task status too large; dropped", zap.String("task", batch[0].taskID), zap.String("node", batch[0].nodeID))
+		w.log.Error("task status too large; dropped", zap.String("task", batch[0].TaskID), zap.String("node", batch[0].nodeID))
 		return nil
 	}
 	half := len(batch) / 2
@@ -127,8 +120,8 @@ func (w *statusWriter) write(ctx context.Context, batch []report) error {
 // withStatus returns the task with its new status, or nil if there is nothing to
 // write: the task does not exist, belongs to another node, already has this status,
 // or would go back to an earlier state.
-func withStatus(tx *store.Tx, id string, r reported) *api.Task {
-	t, ok := tx.Tasks.Get(id)
+func withStatus(tx *store.Tx, r *report) *api.Task {
+	t, ok := tx.Tasks.Get(r.TaskID)
 	if !ok || t.NodeID != r.nodeID {
 		return nil
 	}
@@ -144,5 +137,5 @@ func withStatus(tx *store.Tx, id string, r reported) *api.Task {
 // sameStatus ignores the time: repeating a status changes nothing.
 func sameStatus(a, b swarm.TaskStatus) bool {
 	a.Timestamp = b.Timestamp
-	return reflect.DeepEqual(a, b)
+	return a.State == b.State && reflect.DeepEqual(a, b)
 }

@@ -26,7 +26,8 @@ type Feed struct {
 	kinds map[api.Kind]bool
 
 	mu    sync.Mutex
-	dirty map[key]api.Object // the object at the time of the last Take, may be nil
+	dirty []Dirty // in the order of their first changes, in which looking them up is fastest
+	has   map[key]struct{}
 	all   bool
 	ready notify.Chan
 }
@@ -34,7 +35,7 @@ type Feed struct {
 // Watch returns a feed of changes to objects of these kinds. The first Take returns
 // all, so that the reader starts from a View. The caller must close the feed.
 func (s *Store) Watch(kinds ...api.Kind) *Feed {
-	f := &Feed{store: s, kinds: map[api.Kind]bool{}, dirty: map[key]api.Object{}, all: true, ready: notify.NewChan()}
+	f := &Feed{store: s, kinds: map[api.Kind]bool{}, has: map[key]struct{}{}, all: true, ready: notify.NewChan()}
 	for _, k := range kinds {
 		f.kinds[k] = true
 	}
@@ -58,15 +59,12 @@ const manyDirty = 1000
 func (f *Feed) Take() (dirty []Dirty, all bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	dirty = make([]Dirty, 0, len(f.dirty))
-	for k, old := range f.dirty {
-		dirty = append(dirty, Dirty{Kind: k.kind, ID: k.id, Old: old})
-	}
+	dirty, f.dirty = f.dirty, nil
 	all, f.all = f.all, false
-	if len(f.dirty) > manyDirty {
-		f.dirty = map[key]api.Object{}
+	if len(f.has) > manyDirty {
+		f.has = map[key]struct{}{}
 	}
-	clear(f.dirty)
+	clear(f.has)
 	select {
 	case <-f.ready:
 	default:
@@ -113,8 +111,8 @@ func (s *Store) notify(kind api.Kind, id string, old api.Object) {
 		}
 		f.mu.Lock()
 		k := key{kind, id}
-		if _, ok := f.dirty[k]; !ok {
-			f.dirty[k] = old
+		if _, ok := f.has[k]; !ok {
+			f.has[k], f.dirty = struct{}{}, append(f.dirty, Dirty{Kind: kind, ID: id, Old: old})
 		}
 		f.ready.Notify()
 		f.mu.Unlock()

@@ -6,23 +6,39 @@ import (
 	"shoal/internal/api"
 )
 
-// maxFresh is how many new objects of a transaction are kept beside the trees of a table.
+// maxFresh is how many new objects of a transaction are kept beside the trees of a table that has
+// unique indexes: each is compared with all others.
 const maxFresh = 8
 
-// add is put for transactions. Most only create a few objects, and never look for them in an index: then they
-// need no copies of the trees' nodes.
+// add is put for transactions. Most never look for what they wrote in an index: then they need no
+// copies of the trees' nodes.
 func (r *rows) add(o api.Object) error {
-	if len(r.fresh) < maxFresh && r.unrelated(o) {
-		r.fresh = append(r.fresh, o)
-		return nil
+	unique := slices.ContainsFunc(r.indexes, func(x index) bool { return x.unique })
+	if o.Kind() != r.kind || unique && (len(r.fresh) >= maxFresh || !r.unrelated(o)) {
+		r.settle()
+		return r.put(o)
 	}
-	r.settle()
-	return r.put(o)
+	if r.fresh == nil {
+		r.fresh = map[string]api.Object{}
+	}
+	r.fresh[o.GetMeta().ID] = o
+	return nil
+}
+
+// count returns the number of objects.
+func (r *rows) count() int {
+	n := r.byID.Len()
+	for id := range r.fresh {
+		if _, replaces := r.byID.Get(id); !replaces {
+			n++
+		}
+	}
+	return n
 }
 
 // unrelated reports whether an object is new, and no other one has any of its unique keys.
 func (r *rows) unrelated(o api.Object) bool {
-	if _, ok := r.get(o.GetMeta().ID); ok || o.Kind() != r.kind {
+	if _, ok := r.get(o.GetMeta().ID); ok {
 		return false
 	}
 	for i, x := range r.indexes {
@@ -30,7 +46,10 @@ func (r *rows) unrelated(o api.Object) bool {
 			continue
 		}
 		for _, key := range x.keys(o) {
-			taken := slices.ContainsFunc(r.fresh, func(f api.Object) bool { return slices.Contains(x.keys(f), key) })
+			taken := false
+			for _, f := range r.fresh {
+				taken = taken || slices.Contains(x.keys(f), key)
+			}
 			r.entries[i].Ascend(entry{key: key}, func(at entry) bool {
 				taken = taken || at.key == key
 				return false
@@ -43,7 +62,7 @@ func (r *rows) unrelated(o api.Object) bool {
 	return true
 }
 
-// settle moves new objects to the trees, for readers that need these.
+// settle moves written objects to the trees, for readers that need these.
 func (r *rows) settle() {
 	fresh := r.fresh
 	if len(fresh) == 0 {

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"shoal/internal/api"
 )
 
 // TestFresh: a transaction reads what it wrote, whether new objects are in the trees or beside them.
@@ -16,10 +18,26 @@ func TestFresh(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		beside, plain := s.begin(), s.begin()
 		beside.alone = true
-		for step := range 12 {
+		for step := range 30 {
 			id, name := string(rune('a'+random.IntN(12))), string(rune('k'+random.IntN(12)))
 			var do func(tx *Tx) string
-			switch random.IntN(9) {
+			switch random.IntN(15) {
+			case 9, 10, 11: // a table without a unique index
+				do = func(tx *Tx) string {
+					return fmt.Sprint(tx.Put(&api.Task{Meta: api.Meta{ID: id}, NodeID: name}), tx.Tasks.Len())
+				}
+			case 12:
+				do = func(tx *Tx) string { return fmt.Sprint(tx.Delete(api.KindTask, id), tx.Tasks.Len()) }
+			case 13, 14:
+				do = func(tx *Tx) (found string) {
+					if o, ok := tx.Tasks.Get(id); ok {
+						found = o.NodeID
+					}
+					for o := range tx.Tasks.By(ByNode, name) {
+						found += o.ID
+					}
+					return found
+				}
 			case 0:
 				do = func(tx *Tx) string { return fmt.Sprint(tx.Delete("service", id)) }
 			case 1:

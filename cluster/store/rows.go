@@ -21,7 +21,7 @@ type rows struct {
 	indexes []index
 	entries []*btree.BTreeG[entry] // per index
 
-	fresh []api.Object // of a transaction: new objects that are not in the trees yet, see add
+	fresh map[string]api.Object // of a transaction, by ID: objects that are not in the trees yet, see add
 
 	borrowed bool        // the trees are those of the original, see copy
 	copying  *sync.Mutex // held while trees are copied, which changes bookkeeping in them; one for all copies
@@ -80,10 +80,8 @@ func (r *rows) ownTrees() {
 }
 
 func (r *rows) get(id string) (api.Object, bool) {
-	for _, o := range r.fresh {
-		if o.GetMeta().ID == id {
-			return o, true
-		}
+	if o, ok := r.fresh[id]; ok {
+		return o, true
 	}
 	return r.byID.Get(id)
 }

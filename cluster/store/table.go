@@ -47,7 +47,7 @@ func (t *Table[T]) Get(id string) (T, bool) {
 }
 
 // Len returns the number of objects, with those that View.Only hides.
-func (t *Table[T]) Len() int { return t.byID.Len() + len(t.fresh) }
+func (t *Table[T]) Len() int { return t.count() }
 
 // All iterates over the objects in order of ID.
 func (t *Table[T]) All() iter.Seq[T] { return t.Prefix("") }
