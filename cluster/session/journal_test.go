@@ -395,7 +395,7 @@ func TestJournal(t *testing.T) {
 			}
 			inSubsets(t, s.View(), want, got, r.last, r.read, reads, r.sent.reader, server.journal.shared.restricted, r.paused)
 			r.last, r.read, r.paused = got, time.Now(), map[string]bool{}
-			if d := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{}), cmpopts.IgnoreFields(api.Task{}, "Status", "Unhealthy", "Meta.Version", "Meta.UpdatedAt", "Meta.CreatedAt")); d != "" {
+			if d := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{}), cmpopts.IgnoreFields(api.Task{}, "Status", "Unhealthy", "Meta.Version", "Meta.UpdatedAt", "Meta.CreatedAt")); d != "" {
 				t.Fatalf("%s (-store +node)\n%s", id, d)
 			}
 		}
