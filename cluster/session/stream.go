@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -55,6 +56,7 @@ func hijack(w http.ResponseWriter) (*stream, error) {
 	// Read past the HTTP server's buffer, which costs each message, and memory for each node.
 	early, _ := rw.Reader.Peek(rw.Reader.Buffered()) // of that size it cannot fail
 	s := &stream{Reader: io.MultiReader(bytes.NewReader(slices.Clone(early)), conn), Conn: conn}
+	*rw.Reader, *rw.Writer = bufio.Reader{}, bufio.Writer{} // they are ours now, but the server refers to them
 	_, err = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+protocol+"\r\n\r\n")
 	if err != nil {
 		_ = s.Close()

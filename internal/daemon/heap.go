@@ -12,9 +12,9 @@ import (
 // price for little memory, but the leader of a very large cluster has a gigabyte in use.
 
 const (
-	usualHeap    = 256 << 20 // up to here, Go's default applies
+	usualHeap    = 192 << 20 // up to here, Go's default applies
 	usualPercent = 100
-	leastPercent = 20 // with less, collecting would take most of a busy leader's time
+	leastPercent = 15 // with less, collecting would take most of a busy leader's time
 	percentStep  = 5  // each change stops the process for a moment
 
 	// A small heap would be collected many times per second while the process allocates much. Until that

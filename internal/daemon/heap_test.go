@@ -3,24 +3,24 @@ package daemon
 import "testing"
 
 // TestGCPercent: small heaps may double, as usual; the larger one is, the less of it may be
-// garbage, down to a fifth. A small one that changes quickly may have more.
+// garbage, down to a limit. A small one that changes quickly may have more.
 func TestGCPercent(t *testing.T) {
 	for _, c := range []struct {
 		inUse, rate uint64
 		want        int
 	}{
 		{0, 0, 100},
-		{256 << 20, 0, 100},
-		{512 << 20, 0, 50},
-		{1 << 30, 0, 25},
-		{4 << 30, 0, 20},
-		{1 << 60, 0, 20},
+		{192 << 20, 0, 100},
+		{384 << 20, 0, 50},
+		{768 << 20, 0, 25},
+		{4 << 30, 0, 15},
+		{1 << 60, 0, 15},
 		{32 << 20, 1 << 20, 100},
 		{16 << 20, 48 << 20, 300},
 		{0, 1 << 30, 1200},
 		{32 << 20, 1 << 30, 600},
-		{200 << 20, 1 << 30, 100},
-		{1 << 30, 1 << 30, 25},
+		{150 << 20, 1 << 30, 100},
+		{1 << 30, 1 << 30, 15},
 	} {
 		if got := gcPercent(c.inUse, c.rate); got != c.want {
 			t.Errorf("%d MB in use, %d more per second: %d %%, want %d", c.inUse>>20, c.rate>>20, got, c.want)
