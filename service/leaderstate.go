@@ -313,13 +313,10 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 	s, _ := v.Services.Get(id)
 	in := &input{
 		serviceID: id, service: s, now: now, newID: api.NewID,
-		revisions: map[string]*api.Revision{},
-		atOnce:    t.atOnce,
-		history:   withinBudget(historyLimit(v.Cluster()), v.Tasks.Len()),
-		node: func(id string) *api.Node {
-			n, _ := v.Nodes.Get(id)
-			return n
-		},
+		revisions:    map[string]*api.Revision{},
+		atOnce:       t.atOnce,
+		history:      withinBudget(historyLimit(v.Cluster()), v.Tasks.Len()),
+		node:         t.nodes.Node,
 		nodes:        v.Nodes.All(),
 		runningSince: func(id string) time.Time { return t.runningSince(v, id) },
 		ports: func(spec *swarm.EndpointSpec) ([]swarm.PortConfig, error) {

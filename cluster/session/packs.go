@@ -122,6 +122,12 @@ func (p *packs) evict() {
 	}
 }
 
+// compressors take a megabyte each.
+var compressors = sync.Pool{New: func() any {
+	w, _ := flate.NewWriter(nil, flate.BestSpeed) // the level is valid
+	return w
+}}
+
 // compress returns frames as packs, or as they are if they are small.
 func compress(frames [][]byte) [][]byte { return compressFrom(packFrom, frames) }
 
@@ -137,7 +143,9 @@ func compressFrom(least int, frames [][]byte) (out [][]byte) {
 		return [][]byte{bytes.Join(frames, nil)}
 	}
 	var b bytes.Buffer
-	w, _ := flate.NewWriter(&b, flate.BestSpeed) // the level is valid
+	w := compressors.Get().(*flate.Writer)
+	defer compressors.Put(w)
+	w.Reset(&b)
 	size = 0
 	flush := func() {
 		if size > 0 {

@@ -288,13 +288,18 @@ func (b *scaleBench) measure(name string) float64 {
 	b.t.Helper()
 	type cost struct{ cpu, wall, bytes float64 }
 	var all []cost
+	// What can wait comes with a heartbeat, and counts. With repeated changes, it counts for a later one.
+	quiet := usualBeat*time.Duration(2+min(b.nodes/400, 3)) + 100*time.Millisecond
+	if slices.Contains([]string{"one", "local", "record", "crash"}, name) {
+		quiet = 250 * time.Millisecond
+	}
 	once := func(do func(), done func() bool) {
 		b.t.Helper()
-		before := b.workers(scaleCommand{Converge: name != "join"})
+		before := b.workers(scaleCommand{Quiet: quiet})
 		began, spent := time.Now(), processorTime()
 		do()
 		b.until(name, done)
-		after := b.workers(scaleCommand{Converge: true})
+		after := b.workers(scaleCommand{Quiet: quiet})
 		wall := max(after.Quiet.Sub(began), 0)
 		all = append(all, cost{
 			cpu:  ((processorTime() - spent).Seconds() - b.idle*time.Since(began).Seconds()) * 1e3,

@@ -52,12 +52,12 @@ type scaleSpec struct {
 
 // scaleCommand is each further line. The process answers each with its counts.
 type scaleCommand struct {
-	Start    int      // how many workers run from now on
-	Fail     string   // a task that ends with an error
-	Kill     []string // workers that are gone for good
-	Converge bool     // answer when nothing was received for a while
-	Profile  string   // the scenario that begins, for its profile
-	Records  string   // where to open as many connections as there are workers; see readRecords
+	Start   int           // how many workers run from now on
+	Fail    string        // a task that ends with an error
+	Kill    []string      // workers that are gone for good
+	Quiet   time.Duration // answer when nothing was received for so long
+	Profile string        // the scenario that begins, for its profile
+	Records string        // where to open as many connections as there are workers; see readRecords
 }
 
 // scaleCounts are of all workers since the start.
@@ -66,7 +66,7 @@ type scaleCounts struct {
 	Frames   int64 // received, without heartbeats
 	Sessions int64 // begun
 	Open     int64
-	// Quiet is when the last frame came, with Converge.
+	// Quiet is when the last frame came.
 	Quiet time.Time
 }
 
@@ -144,10 +144,8 @@ func runScaleWorkers(in io.Reader, out io.Writer) error {
 		for _, id := range c.Kill {
 			w.workers[id].cancel()
 		}
-		if c.Converge {
-			for time.Since(time.Unix(0, w.counts.last.Load())) < 250*time.Millisecond {
-				time.Sleep(10 * time.Millisecond)
-			}
+		for time.Since(time.Unix(0, w.counts.last.Load())) < c.Quiet {
+			time.Sleep(10 * time.Millisecond)
 		}
 		n := &w.counts
 		if err := enc.Encode(scaleCounts{n.bytes.Load(), n.frames.Load(), n.sessions.Load(), n.open.Load(), time.Unix(0, n.last.Load())}); err != nil {

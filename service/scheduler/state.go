@@ -104,6 +104,14 @@ func (s *State) SetNode(n *api.Node) {
 	s.order.Set(added.rank())
 }
 
+// Node returns a node as it was set last; nil if there is none.
+func (s *State) Node(id string) *api.Node {
+	if n, ok := s.nodes[id]; ok {
+		return n.Node
+	}
+	return nil
+}
+
 // RemoveNode removes a node and its tasks.
 func (s *State) RemoveNode(id string) {
 	n, ok := s.nodes[id]
