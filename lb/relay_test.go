@@ -51,3 +51,25 @@ func TestRelayed(t *testing.T) {
 		}
 	}
 }
+
+// TestRelayedOverIPv6: a node relays in an IP version that both nodes have, IPv4 if it can.
+func TestRelayedOverIPv6(t *testing.T) {
+	addr := netip.MustParseAddr
+	for want, self := range map[string]*api.Node{
+		"[2001:db8::2 2001:db8::3]": {DataPath: "2001:db8::1"},
+		"[192.0.2.2 2001:db8::3]":   {DataPath: "192.0.2.1", Second: api.Second{DataPath: addr("2001:db8::1")}},
+	} {
+		s := &api.NodeState{
+			Node: self,
+			Peers: map[string]api.Peer{
+				"n2": {DataPath: addr("192.0.2.2"), Second: api.Second{DataPath: addr("2001:db8::2")}}, "n3": {DataPath: addr("2001:db8::3")},
+			},
+			Endpoints: map[string]*api.Endpoint{"a": {
+				Ports: []api.Port{{Protocol: "tcp", Target: 80, Published: 8080}}, Backends: []api.Backend{{NodeID: "n2"}, {NodeID: "n3"}},
+			}},
+		}
+		if got := fmt.Sprint(CompileRelay(s, nil).Ports[0].Backends); got != want {
+			t.Errorf("%s relays to %s, want %s", self.DataPath, got, want)
+		}
+	}
+}
