@@ -16,15 +16,17 @@ import (
 // MinIPv6MTU is the least MTU with which an interface can have IPv6.
 const MinIPv6MTU = 1280
 
-// CarriesIPv6 reports whether the tunnel to other nodes, encrypted or not, is large enough for IPv6. Without
-// a tunnel, there is nobody to reach by it.
+// CarriesIPv6 reports whether the tunnels to other nodes, encrypted or not, are large enough for IPv6. A
+// tunnel that does not exist limits nothing.
 func CarriesIPv6(encrypted bool) bool {
-	name := Tunnel
-	if encrypted {
-		name = EncryptedTunnel
+	carries := func(name string) bool {
+		link, err := netlink.LinkByName(name)
+		return err != nil || link.Attrs().MTU >= MinIPv6MTU
 	}
-	link, err := netlink.LinkByName(name)
-	return err != nil || link.Attrs().MTU >= MinIPv6MTU
+	if encrypted {
+		return carries(EncryptedTunnel)
+	}
+	return carries(Tunnel) && carries(SecondTunnel)
 }
 
 // HasIPv6 reports whether the kernel has IPv6.

@@ -16,6 +16,8 @@ type twin struct {
 	senders *netkit.Table // of package plugin; only asked for
 	host    hostOnly
 	unused  bool // nothing of it is in the kernel, except for host
+	// guards is set if the last converge has set the firewall.
+	guards bool
 	// known is set while the firewall is there for a state with IPv6.
 	known atomic.Bool
 }
@@ -40,7 +42,7 @@ func allowed(s State) (_ State, changed bool) {
 // converge sets the firewall and the local routes for IPv6, or removes all of it. It returns whether
 // containers use IPv6.
 func (t *twin) converge(s State, bridges []string) (used bool, err error) {
-	used = len(s.IPv6) > 0
+	used, t.guards = len(s.IPv6) > 0, false
 	outer := s.Tunnel.overIPv6() // the firewall protects the tunnel's port
 	if !used {
 		if err := t.host.set(bridges, false); err != nil {
@@ -64,6 +66,7 @@ func (t *twin) converge(s State, bridges []string) (used bool, err error) {
 	if err := t.set(six, bridges); err != nil {
 		return used, err
 	}
+	t.guards = true
 	t.known.Store(len(s.IPv6) > 0)
 	if !used || netkit.IPv6Disabled() {
 		return false, nil

@@ -215,12 +215,13 @@ func (o *Overlay) reach() error {
 	if s.Tunnel, err = s.Tunnel.reachable(); err != nil {
 		return err
 	}
-	if err := setPlainTunnel(s, netkit.Tunnel); err != nil {
-		return err
+	first := o.setPlainTunnel(s, netkit.Tunnel)
+	second := o.setPlainTunnel(s, netkit.SecondTunnel) // the other peers do not depend on it
+	if first != nil {
+		return errors.Join(first, second)
 	}
-	second := setPlainTunnel(s, netkit.SecondTunnel) // the other peers do not depend on it
 	if err := o.setReturnRules(s); err != nil {
-		return err
+		return errors.Join(second, err)
 	}
 	if err := o.setEncryptedTunnel(s); err != nil {
 		o.broken.Store(&err)
@@ -230,8 +231,11 @@ func (o *Overlay) reach() error {
 	return second
 }
 
-func setPlainTunnel(s State, name string) error {
+func (o *Overlay) setPlainTunnel(s State, name string) error {
 	s = s.over(name)
+	if s.Tunnel.Local.Is6() && !o.six.guards {
+		return nil // it would accept packets from any host; converge returns the firewall's error
+	}
 	end, err := s.plainEnd(name)
 	if err != nil {
 		return err
@@ -298,7 +302,7 @@ func (o *Overlay) Clear(ctx context.Context) error {
 	defer o.mu.Unlock()
 	o.want, o.done = nil, false
 	// Try each, even if others fail.
-	err := errors.Join(setPlainTunnel(State{}, netkit.Tunnel), setPlainTunnel(State{}, netkit.SecondTunnel))
+	err := errors.Join(o.setPlainTunnel(State{}, netkit.Tunnel), o.setPlainTunnel(State{}, netkit.SecondTunnel))
 	bridges, errBridges := o.bridges(ctx)
 	if errBridges == nil {
 		errBridges = o.six.host.clear(bridges)

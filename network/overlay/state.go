@@ -175,7 +175,6 @@ func compileTunnel(state *api.NodeState) Tunnel {
 	if !usable(t.Local) {
 		return Tunnel{}
 	}
-	ends := map[string]netip.Addr{} // by node ID
 	var records []record
 	own := state.Node.Addrs()
 	for id, p := range state.Peers {
@@ -193,10 +192,15 @@ func compileTunnel(state *api.NodeState) Tunnel {
 		if at.Is4() != t.Local.Is4() {
 			t.Second = own.Second.DataPath
 		}
-		ends[id], records = at, append(records, record{p.Down, peer})
+		records = append(records, record{id, p.Down, peer})
 	}
 	if len(records) == 0 {
 		return Tunnel{}
+	}
+	records = oneForEachMAC(records)
+	ends := make(map[string]netip.Addr, len(records)) // by node ID
+	for _, r := range records {
+		ends[r.id] = r.Addr
 	}
 	slices.SortFunc(records, record.compare)
 	t.Remotes = make([]Remote, 0, len(state.Remotes))
@@ -244,20 +248,25 @@ func byAddress(all []Remote) []Remote {
 // record is a node as managers list it. They may list several at one address, such as a
 // node that left and joined again.
 type record struct {
+	id   string
 	down bool
 	Peer
 }
 
-// compare sorts by address, and puts the preferred record of an address first: a node that
-// is up, then one that has a key.
+// compare sorts by address, and puts the preferred record of an address first.
 func (r record) compare(other record) int {
+	return cmp.Or(r.Addr.Compare(other.Addr), r.prefer(other))
+}
+
+// prefer sorts a node that is up first, then one that has a key.
+func (r record) prefer(other record) int {
 	there := 0
 	if r.down != other.down {
 		if there = -1; r.down {
 			there = 1
 		}
 	}
-	return cmp.Or(r.Addr.Compare(other.Addr), there, bytes.Compare(other.Key[:], r.Key[:]))
+	return cmp.Or(there, bytes.Compare(other.Key[:], r.Key[:]), r.Addr.Compare(other.Addr))
 }
 
 func compileDaemons(state *api.NodeState) (d Daemons) {

@@ -33,3 +33,15 @@ func (s State) over(name string) State {
 
 // overIPv6 reports whether any of the tunnel's own packets are IPv6.
 func (t Tunnel) overIPv6() bool { return t.Local.Is6() || t.Second.IsValid() }
+
+// oneForEachMAC omits the records that have the identity of a preferred one, but another address, as when a host
+// joined again with the same IPv4 address and a new IPv6 address. A tunnel leads a MAC to one address.
+func oneForEachMAC(records []record) []record {
+	best := map[netip.Addr]record{}
+	for _, r := range records {
+		if b, ok := best[r.Former]; r.Former.IsValid() && (!ok || r.prefer(b) < 0) {
+			best[r.Former] = r
+		}
+	}
+	return slices.DeleteFunc(records, func(r record) bool { return r.Former.IsValid() && best[r.Former].Addr != r.Addr })
+}
