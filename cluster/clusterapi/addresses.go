@@ -91,8 +91,8 @@ func ownerOf(v *store.View, a netip.Addr) string {
 	for n := range v.Nodes.All() {
 		name := control.NodeName(v, n.ID)
 		for _, h := range n.HostAddrs {
-			if h.Addr.Addr() == a {
-				return fmt.Sprintf("it is an address of node %s itself, on %s: choose one that no machine has", name, h.Interface)
+			if h.Addr.Addr() == a { // keepalived often runs on the nodes
+				return fmt.Sprintf("it is an address of node %s itself, on %s. %s", name, h.Interface, freeFirst)
 			}
 		}
 		if n.Status.Addr == a.String() || n.DataPath == a.String() {

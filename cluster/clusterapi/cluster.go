@@ -84,6 +84,7 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 	spec.CAConfig.NodeCertExpiry = cmp.Or(spec.CAConfig.NodeCertExpiry, ca.DefaultNodeValidity)
 	key := seal.NewUnlockKey().String()
 	worker, manager := ca.NewSecret(), ca.NewSecret()
+	taken := probeAddresses(ctx, c, &spec) // no transaction waits for nodes; what the store knows is reported first
 	return c.Update(ctx, func(tx *store.Tx) error {
 		cl := tx.Cluster()
 		if cl == nil {
@@ -98,7 +99,7 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 		if err := routeapi.CheckConsole(c, &tx.View, &cl.Spec, &spec); err != nil {
 			return err
 		}
-		if err := checkAddresses(&tx.View, &cl.Spec, &spec); err != nil {
+		if err := cmp.Or(checkAddresses(&tx.View, &cl.Spec, &spec), taken); err != nil {
 			return err
 		}
 		before := cl.Spec.CAConfig

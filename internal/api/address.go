@@ -124,6 +124,13 @@ type HeldAddr struct {
 	Problem string `json:",omitempty"` // why the node does not have it; "" if it has
 }
 
+// TakenAddr is an address that another machine on a node's link has.
+type TakenAddr struct {
+	Addr      netip.Prefix
+	Interface string // of the node
+	MAC       string // of the other machine
+}
+
 // HeldAddresses returns the floating addresses that a node should have.
 func (c *Cluster) HeldAddresses(nodeID string) (all []netip.Prefix) {
 	for _, h := range c.AddressHolders {

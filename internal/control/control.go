@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -51,6 +52,12 @@ type PathReader interface {
 	NodePaths(ctx context.Context, nodeIDs []string, measure bool) map[string]api.NodePaths
 }
 
+// LinkProber has nodes ask their links for addresses.
+type LinkProber interface {
+	// Taken returns those that another machine has, by the ID of each node that answered.
+	Taken(ctx context.Context, all []netip.Prefix, nodeIDs []string) map[string][]api.TakenAddr
+}
+
 // Config contains the dependencies of Control.
 type Config struct {
 	Store   *store.Store
@@ -59,6 +66,7 @@ type Config struct {
 	Usage   UsageReader // nil: there are no figures
 	Disks   DiskReader  // nil: there are none of disks
 	Paths   PathReader  // nil: no paths are known
+	Links   LinkProber  // nil: new addresses are not asked for
 	Members Members     // nil: the state of managers is unknown
 	// Autoscaling returns what the autoscaler sees of a service; see service.Autoscaler. Nil
 	// if there is none.
@@ -92,6 +100,7 @@ type core struct {
 	Usage   UsageReader
 	Disks   DiskReader
 	Paths   PathReader
+	Links   LinkProber
 	Members Members
 	Scaling func(serviceID string) (api.Autoscaling, bool)
 	Log     *zap.Logger
@@ -127,7 +136,7 @@ type core struct {
 // New returns a Control on a store.
 func New(c Config) *Control {
 	return &Control{core: &core{
-		Store: c.Store, Ports: c.Ports, Images: c.Images, Usage: c.Usage, Disks: c.Disks, Paths: c.Paths, Members: c.Members, Scaling: c.Autoscaling, Routes: route.NewCompiler(), claims: map[string]claims{}, Certificates: c.Certificates, Canaries: c.Canaries, refused: audit.NewCollector(), Resolver: c.Resolver, Facts: c.Facts,
+		Store: c.Store, Ports: c.Ports, Images: c.Images, Usage: c.Usage, Disks: c.Disks, Paths: c.Paths, Links: c.Links, Members: c.Members, Scaling: c.Autoscaling, Routes: route.NewCompiler(), claims: map[string]claims{}, Certificates: c.Certificates, Canaries: c.Canaries, refused: audit.NewCollector(), Resolver: c.Resolver, Facts: c.Facts,
 		Volumes: cmp.Or[VolumeNodes](c.Volumes, noVolumeNodes{}), Builders: c.Builders, Repositories: c.Repositories, Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
 	}}
 }

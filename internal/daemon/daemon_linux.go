@@ -85,7 +85,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		Features: features(cfg.MetricsAddr, routing, log),
 		Underlay: checkUnderlay,
 	}
-	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane}
+	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane, probe: newLinkProbe(cfg, log)}
 	watched := &monitored{node: n, engine: engine, images: newImagesSize(engine.ImagesSize), router: web, addr: cfg.MetricsAddr}
 	figures := metrics.New(cfg.Build.Version, watched.facts)
 	monitor := watched.handler(figures)

@@ -118,7 +118,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	builds := builder.New(builder.Config{Engine: h.engine, Dir: filepath.Join(h.cfg.DataDir, "builds"), Disk: usage.FileSystemOf, Log: log})
 	engine := &remote.Node{
 		Engine: h.engine, PortOwner: portOwnerOutsideMesh(h.mesh.ServesIPv6, h.mesh.user, h.mesh.http), Listeners: listenersOutside(h.mesh.ServesIPv6, h.mesh.user), Usage: l.usage, FileSystem: h.disk.measure,
-		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Volumes: data, Builder: builds, Paths: l.underlay.Status, Log: log,
+		Canary: canaryFigures(h.mesh.http), AccessLog: accessLog(routerDir(h.cfg.DataDir), hostname()), Volumes: data, Builder: builds, Paths: l.underlay.Status, Probe: newLinkProbe(h.cfg, log), Log: log,
 	}
 	in := &intake{plan: plan, state: state, peers: c, renewer: renewer, local: l, muter: muter, heard: heard, took: h.metrics.Apply, log: log}
 	keeper := h.newStayKeeper(plan, l, c.client.AskLeader)
@@ -252,7 +252,7 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 	})
 	m.keeper, m.sender = audit.NewKeeper(p.store, log), audit.NewSender(p.store, log)
 	m.control = control.New(control.Config{
-		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Paths: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries,
+		Store: p.store, Ports: m.nodes, Images: m.nodes, Usage: m.nodes, Disks: m.nodes, Paths: m.nodes, Links: m.nodes, Members: members, Autoscaling: m.scaler.Autoscaling, Certificates: m.certs, Canaries: m.nodes, Resolver: net.DefaultResolver, Facts: registries,
 		Volumes: m.nodes, Builders: m.nodes, Repositories: repositories{}, Transferred: m.volumes.Progress, Log: log,
 	})
 	m.commits = gitapi.Leader{Control: m.control, Every: gitapi.Every, SetStatus: git.SetStatus}

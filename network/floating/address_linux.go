@@ -103,15 +103,12 @@ func (a *address) hold(ctx context.Context) error {
 
 // find returns the interface for the address, and whether it is there.
 func (a *address) find(here []hostAddr) (on iface, has bool, err error) {
-	found := false
 	for _, h := range here {
-		switch {
-		case h.addr.Addr() == a.prefix.Addr() && !h.floating:
+		if h.addr.Addr() == a.prefix.Addr() && !h.floating {
 			return on, false, fmt.Errorf("the host's own configuration has it on %s: remove it there", h.on.name)
-		case !h.floating && !found && h.addr.Masked() == a.prefix.Masked():
-			on, found = h.on, true
 		}
 	}
+	on, found := interfaceIn(here, a.prefix)
 	if !found {
 		return on, false, fmt.Errorf("no interface that is up is in %s", a.prefix.Masked())
 	}

@@ -5,10 +5,13 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"shoal/internal/api"
 )
 
 var families = map[string]netip.Prefix{"IPv4": netip.MustParsePrefix("192.0.2.10/24"), "IPv6": netip.MustParsePrefix("2001:db8::10/64")}
@@ -228,5 +231,31 @@ echo "$SHOAL_ADDRESS $SHOAL_NODE $SHOAL_NODE_ID $SHOAL_INTERFACE" >>` + dir + `/
 	log, err := os.ReadFile(filepath.Join(dir, "log"))
 	if want := strings.Repeat("192.0.2.10/24 name id eth0\n", 2); err != nil || string(log) != want {
 		t.Errorf("the command got %q, want %q (%v)", log, want, err)
+	}
+}
+
+// TestProbe: hosts that ask at the same time find the machine that has an address, and do not take each other for one.
+func TestProbe(t *testing.T) {
+	hosts, four, six := link(t, 3), families["IPv4"], families["IPv6"]
+	other := hosts[2]
+	other.run("ip addr add " + four.String() + " dev eth0; ip addr add " + six.String() + " dev eth0 nodad")
+	all := []netip.Prefix{netip.MustParsePrefix("192.0.2.11/24"), four, netip.MustParsePrefix("198.51.100.1/24"), netip.MustParsePrefix("2001:db8::11/64"), six}
+	want := []api.TakenAddr{{Addr: four, Interface: "eth0", MAC: other.mac()}, {Addr: six, Interface: "eth0", MAC: other.mac()}}
+	for _, h := range hosts[:2] {
+		h.start()
+	}
+	eventually(t, "the other machine is found", func() bool { return slices.Equal(hosts[0].probe(all)(), want) }) // once its link is up
+	for _, answer := range []func() []api.TakenAddr{hosts[0].probe(all), hosts[1].probe(all)} {
+		if got := answer(); slices.ContainsFunc(got, func(a api.TakenAddr) bool { return !slices.Contains(want, a) }) {
+			t.Errorf("taken: %v, want only %v", got, want)
+		}
+	}
+
+	cloud := hosts[1]
+	cloud.kill()
+	cloud.command = "/bin/true"
+	cloud.start()
+	if got := cloud.probe(all)(); len(got) > 0 {
+		t.Errorf("with a command, answers count: %v", got)
 	}
 }

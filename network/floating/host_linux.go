@@ -104,6 +104,16 @@ func ifaceOf(index int) (*iface, error) {
 	return &iface{index, at.Name, at.HardwareAddr}, nil
 }
 
+// interfaceIn returns the interface on which this host is in the subnet of a floating address.
+func interfaceIn(here []hostAddr, p netip.Prefix) (on iface, ok bool) {
+	for _, h := range here {
+		if !h.floating && h.addr.Masked() == p.Masked() {
+			return h.on, true
+		}
+	}
+	return on, false
+}
+
 // maxReported limits what a node tells the managers of its own addresses.
 const maxReported = 256
 

@@ -36,12 +36,15 @@ func TestMain(m *testing.M) {
 type order struct {
 	Offline   bool
 	Addresses []netip.Prefix
+	Probe     []netip.Prefix // a question instead
 }
 
 // said is what a daemon reports.
 type said struct {
-	Host []api.HostAddr
-	Held []api.HeldAddr
+	Host   []api.HostAddr
+	Held   []api.HeldAddr
+	Probed bool // it is the answer to a question instead
+	Taken  []api.TakenAddr
 }
 
 // serve follows the orders on standard input until it is killed.
@@ -55,7 +58,7 @@ func serve(command string) {
 	go func() {
 		out := json.NewEncoder(os.Stdout)
 		for range h.Changed {
-			_ = out.Encode(said{h.HostAddrs(), h.HeldAddrs()})
+			_ = out.Encode(said{Host: h.HostAddrs(), Held: h.HeldAddrs()})
 		}
 	}()
 	in := json.NewDecoder(os.Stdin)
@@ -63,6 +66,10 @@ func serve(command string) {
 		var o order
 		if err := in.Decode(&o); err != nil {
 			return // the test has ended
+		}
+		if o.Probe != nil {
+			_ = json.NewEncoder(os.Stdout).Encode(said{Probed: true, Taken: Probe(context.Background(), h.cfg, o.Probe)})
+			continue
 		}
 		if h.Online(!o.Offline); !o.Offline {
 			h.Set(&api.NodeState{Addresses: o.Addresses})
@@ -80,6 +87,7 @@ type host struct {
 	kill    func()
 	process *os.Process
 	orders  *json.Encoder
+	taken   chan []api.TakenAddr
 
 	mu   sync.Mutex
 	last said
@@ -90,7 +98,7 @@ func link(t *testing.T, n int) (hosts []*host) {
 	t.Helper()
 	nettest.Switch(t, "lan")
 	for i := 1; i <= n; i++ {
-		h := &host{t: t, ns: nettest.NewNS(t)}
+		h := &host{t: t, ns: nettest.NewNS(t), taken: make(chan []api.TakenAddr, 1)}
 		h.ns.Plug("lan", fmt.Sprint("cable", i), netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", i)), 1500)
 		h.run(fmt.Sprintf("ip addr add 2001:db8::%d/64 dev eth0 nodad", i))
 		hosts = append(hosts, h)
@@ -147,7 +155,11 @@ func (h *host) signal(s os.Signal) {
 func (h *host) listen(out io.Reader) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		var s said
-		if json.Unmarshal(lines.Bytes(), &s) == nil {
+		switch err := json.Unmarshal(lines.Bytes(), &s); {
+		case err != nil:
+		case s.Probed:
+			h.taken <- s.Taken
+		default:
 			h.mu.Lock()
 			h.last = s
 			h.mu.Unlock()
@@ -157,6 +169,12 @@ func (h *host) listen(out io.Reader) {
 
 // want sends a state of the managers.
 func (h *host) want(all ...netip.Prefix) { h.order(order{Addresses: all}) }
+
+// probe has the daemon ask the link; the function waits for its answer.
+func (h *host) probe(all []netip.Prefix) func() []api.TakenAddr {
+	h.order(order{Probe: all})
+	return func() []api.TakenAddr { return <-h.taken }
+}
 
 func (h *host) order(o order) {
 	h.t.Helper()

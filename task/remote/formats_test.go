@@ -28,6 +28,8 @@ func TestFormats(t *testing.T) {
 		"paths-call":        methodPaths,
 		"paths-question":    new(pathsArgs),
 		"paths":             new(api.UnderlayStatus),
+		"addresses-call":    methodAddresses,
+		"taken-address":     new(api.TakenAddr),
 		"disk-call":         methodDisk,
 		"disk":              new(api.NodeDisk),
 		"access":            new(api.AccessOptions),

@@ -1,6 +1,6 @@
 // Package remote contains the requests of the leader to a node's engine, and both ends
 // of them: reading a task's output, running a command in a task, finding the owner of a
-// port and the image that a name refers to, reading the HTTP requests that the node answered,
+// port or an address, and the image that a name refers to, reading the HTTP requests that the node answered,
 // asking what the node and its tasks use, jobs with volumes, and builds.
 package remote
 
@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"net/netip"
 	"time"
 
 	"go.uber.org/zap"
@@ -53,6 +54,8 @@ type Node struct {
 	Canary func(context.Context, api.CanaryQuestion) (api.CanaryFigures, error)
 	// Paths returns the status of the WireGuard network.
 	Paths func(ctx context.Context, measure bool) (api.UnderlayStatus, error)
+	// Probe returns those of some addresses that another machine on the link has.
+	Probe func(context.Context, []netip.Prefix) []api.TakenAddr
 	Log   *zap.Logger
 }
 
@@ -62,6 +65,7 @@ func (n *Node) Methods() map[string]session.Method {
 		methodLogs: n.logs, methodPorts: n.portOwners, methodImage: n.image, methodUsage: n.usage, methodFollow: n.followUsage,
 		methodAccess: n.access, methodCanary: n.canary, methodDisk: n.disk, methodHistory: n.usageHistory,
 		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob, methodFileSystem: n.fileSystem, methodContext: n.contextUse, methodPaths: n.paths,
+		methodAddresses: n.takenAddresses,
 	}
 }
 

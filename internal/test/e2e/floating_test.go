@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -134,6 +135,8 @@ func TestFloatingAddress(t *testing.T) {
 	f := startFloating(t, bed)
 	page := "http://" + f.addr.String() + ":8080/"
 
+	t.Run("another machine has an address", f.taken)
+
 	t.Run("restarts move nothing", func(t *testing.T) {
 		holder, load := f.holder(h1), startFlow(t, bed.Client(), page)
 		do(t, holder.KillShoal)
@@ -177,6 +180,56 @@ func TestFloatingAddress(t *testing.T) {
 			f.loseHost(t, page)
 		})
 	}
+
+	t.Run("another swarm cannot begin with it", func(t *testing.T) {
+		h := other(bed, f.holder(h1))
+		testbed.Must(t, h.Shoal("swarm", "leave", "--force"))
+		c, err := h.API()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		req := swarm.InitRequest{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: h.IP.String()}
+		req.Spec.Labels = map[string]string{"shoal.addresses": f.addr.String() + "/24"}
+		_, err = c.SwarmInit(t.Context(), req)
+		contains(t, fmt.Sprint(err), "another machine has it", "node "+h.Name+" asked")
+	})
+}
+
+// taken gives the swarm a second address, which the client has: first before the request, then only after it.
+func (f *floating) taken(t *testing.T) {
+	h1, client := f.bed.Host(0), f.bed.Client()
+	second := &floating{t: t, bed: f.bed, addr: f.addr.Next()}
+	prefix := second.addr.String() + "/24"
+	link := strings.Fields(testbed.Must(t, client.Run(t.Context(), "ip", "-o", "addr", "show", "to", client.IP.String())))[1]
+	mac := field(testbed.Must(t, client.Run(t.Context(), "ip", "link", "show", link)), "link/ether")
+	ip := func(verb string) { testbed.Must(t, client.Run(t.Context(), "ip", "addr", verb, prefix, "dev", link)) }
+
+	ip("add")
+	refused(t, f.bed.Host(1).Shoal("swarm", "update", "--address", prefix), prefix, mac+" answered when node h", "keepalived")
+	refused(t, h1.Shoal("swarm", "update", "--address-rm", prefix), "no such address")
+	ip("del")
+	contains(t, testbed.Must(t, h1.Shoal("swarm", "update", "--address", prefix+",constraint=node.hostname==h2")), "Node h2 holds "+prefix)
+
+	ip("add")
+	testbed.Eventually(t, patience, func() error { // the first answer may still be of h2
+		r := h1.Shoal("swarm", "update", "--address", prefix+",constraint=node.hostname==h3")
+		if w := missing(r.Stderr, "node h3 does not hold "+prefix, mac); w != "" {
+			return fmt.Errorf("%q is not in: %s", w, r.Stderr)
+		}
+		return r.Err()
+	})
+	if second.on(f.bed.Host(2)) {
+		t.Error("h3 has taken the address from another machine")
+	}
+	ip("del")
+	testbed.Eventually(t, patience, func() error {
+		if !second.on(f.bed.Host(2)) {
+			return errNotYet
+		}
+		return nil
+	})
+	testbed.Must(t, h1.Shoal("swarm", "update", "--address-rm", prefix))
 }
 
 // moveTo moves the address to a host, where it stays although it may leave.

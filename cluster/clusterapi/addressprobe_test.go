@@ -1,0 +1,73 @@
+package clusterapi_test
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/internal/control/controltest"
+)
+
+// links has the addresses that other machines have, by the node that finds them.
+type links struct {
+	taken map[string][]api.TakenAddr
+	asked string // the last question
+}
+
+func (l *links) Taken(_ context.Context, all []netip.Prefix, nodeIDs []string) map[string][]api.TakenAddr {
+	l.asked = fmt.Sprint(all, nodeIDs)
+	answers := map[string][]api.TakenAddr{}
+	for _, id := range nodeIDs {
+		answers[id] = slices.DeleteFunc(slices.Clone(l.taken[id]), func(t api.TakenAddr) bool { return !slices.Contains(all, t.Addr) })
+	}
+	return answers
+}
+
+func TestTakenAddresses(t *testing.T) {
+	w := controltest.New(t)
+	w.Upgraded("node1", true) // and in no subnet
+	first, _ := w.View().Nodes.Get("node1")
+	node := func(i int, state swarm.NodeState, held ...api.HeldAddr) {
+		n := api.Clone(first)
+		n.ID, n.Description.Hostname, n.Role, n.Status.State = fmt.Sprint("node", i), fmt.Sprint("n", i), swarm.NodeRoleWorker, state
+		n.HostAddrs, n.HeldAddrs = []api.HostAddr{{Interface: "eth0", Addr: netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", i))}}, held
+		w.Put(n)
+	}
+	node(2, swarm.NodeStateDown)
+	for i := 3; i <= 6; i++ {
+		node(i, swarm.NodeStateReady)
+	}
+	taken := api.TakenAddr{Addr: netip.MustParsePrefix("192.0.2.10/24"), Interface: "eth0", MAC: "02:00:00:00:00:01"}
+	l := &links{taken: map[string][]api.TakenAddr{"node4": {taken}}}
+	w.Links = l
+
+	version := w.View().Cluster().Version
+	controltest.WantError(t, giveAddresses(t, w, "192.0.2.9/24;192.0.2.10/24"), errdefs.IsAlreadyExists,
+		"--address 192.0.2.10/24: another machine has it: 02:00:00:00:00:01 answered when node n4 asked on eth0. Choose an unused address")
+	controltest.WantError(t, giveAddresses(t, w, "192.0.2.3/24"), errdefs.IsAlreadyExists, "node n3 itself, on eth0. Choose an unused address. To move this one")
+	if w.View().Cluster().Version != version {
+		t.Error("a refused request was stored")
+	}
+
+	accepts := func(why, text, asked string) {
+		t.Helper()
+		l.asked = ""
+		if err := giveAddresses(t, w, text); err != nil || l.asked != asked {
+			t.Errorf("%s: %v; the question was %q, want %q", why, err, l.asked, asked)
+		}
+	}
+	accepts("a free one", "192.0.2.9/24", "[192.0.2.9/24] [node3 node4 node5]")
+	accepts("taken only where it may not be", "192.0.2.9/24;192.0.2.10/24,constraint=node.id==node6;192.0.2.11/24",
+		"[192.0.2.10/24 192.0.2.11/24] [node3 node4 node5 node6]")
+	accepts("another constraint", "192.0.2.10/24", "")
+	node(3, swarm.NodeStateReady, api.HeldAddr{Addr: taken.Addr.Addr()})
+	accepts("removed", "", "")
+	accepts("added again before its node has released it", "192.0.2.10/24", "")
+	accepts("no node can ask", "192.0.2.12/24,constraint=node.id==node2", "")
+}
