@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -109,11 +108,8 @@ func joinAddresses(req swarm.JoinRequest) (Identity, error) {
 	}
 	if req.AdvertiseAddr == "" {
 		conn, err := (&net.Dialer{Control: cluster.StableSource}).Dial("udp", req.RemoteAddrs[0]) // sends nothing
-		if at, _ := netip.ParseAddrPort(req.RemoteAddrs[0]); err != nil && at.Addr().Is4() && !slices.ContainsFunc(system, func(l local) bool { return l.addr.Is4() }) {
-			return Identity{}, invalid(`remote address %s: this machine has no IPv4 address: name an IPv6 address of that manager, as in "[2001:db8::11]:%d"`, at, at.Port())
-		}
 		if err != nil {
-			return Identity{}, invalid("remote address %q: %v", req.RemoteAddrs[0], err)
+			return Identity{}, invalid("remote address %q: %s", req.RemoteAddrs[0], whyNoRoute(err, system))
 		}
 		req.AdvertiseAddr = conn.LocalAddr().(*net.UDPAddr).IP.String()
 		if err := conn.Close(); err != nil {
@@ -121,6 +117,26 @@ func joinAddresses(req swarm.JoinRequest) (Identity, error) {
 		}
 	}
 	return addresses(req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr, system)
+}
+
+// whyNoRoute explains why this machine cannot send to a manager's address.
+func whyNoRoute(err error, system []local) string {
+	op, ok := errors.AsType[*net.OpError](err)
+	if !ok {
+		return err.Error()
+	}
+	to, ok := op.Addr.(*net.UDPAddr)
+	if !ok {
+		return err.Error()
+	}
+	is4 := to.IP.To4() != nil
+	switch {
+	case slices.ContainsFunc(system, func(l local) bool { return l.addr.Is4() == is4 }):
+		return fmt.Sprintf("this machine cannot reach %s: %v", to.IP, op.Err)
+	case is4:
+		return fmt.Sprintf(`this machine has no IPv4 address: name an IPv6 address of that manager, as in "[2001:db8::11]:%d"`, to.Port)
+	}
+	return "this machine has no IPv6 address: name an IPv4 address of that manager, or give this machine IPv6"
 }
 
 // TokenRole asks the manager at an address which role a join token is for.

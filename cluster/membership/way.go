@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"syscall"
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
@@ -69,6 +70,7 @@ func askWithToken(ctx context.Context, remotes []string, token ca.Token, path st
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	var errs []error
+	var leader string // as a manager has named it
 	asked := map[string]bool{}
 	for len(remotes) > 0 {
 		addr := remotes[0]
@@ -82,10 +84,21 @@ func askWithToken(ctx context.Context, remotes []string, token ca.Token, path st
 			return w, nil
 		}
 		if moved, ok := errors.AsType[*rpc.NotLeaderError](err); ok {
-			remotes = append([]string{moved.Addr}, remotes...)
+			leader, remotes = moved.Addr, append([]string{moved.Addr}, remotes...)
 			continue
+		}
+		if addr == leader {
+			err = leaderOutOfReach(err)
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", addr, err))
 	}
 	return way{}, errors.Join(errs...)
+}
+
+// leaderOutOfReach explains an error about the leader's address, which the user has not named.
+func leaderOutOfReach(err error) error {
+	if !errors.Is(err, syscall.ENETUNREACH) {
+		return err
+	}
+	return errors.New("the leader has this address, to which this machine has no route: it needs one, and an address of that IP version")
 }

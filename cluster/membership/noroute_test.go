@@ -1,0 +1,25 @@
+package membership
+
+import (
+	"net"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func TestWhyNoRoute(t *testing.T) {
+	for _, c := range []struct{ own, manager, want string }{
+		{"2001:db8::2", "192.0.2.1", "has no IPv4 address: name an IPv6 address"},
+		{"192.0.2.2", "2001:db8::1", "has no IPv6 address: name an IPv4 address"},
+		{"2001:db8::2", "2001:db8::1:2377", "cannot reach 2001:db8::1:2377: network is unreachable"},
+	} {
+		err := &net.OpError{Op: "dial", Net: "udp", Addr: &net.UDPAddr{IP: net.ParseIP(c.manager), Port: 2377}, Err: syscall.ENETUNREACH}
+		if got := whyNoRoute(err, []local{{"eth0", netip.MustParseAddr(c.own)}}); !strings.Contains(got, c.want) {
+			t.Errorf("from %s to %s: %s", c.own, c.manager, got)
+		}
+		if got := leaderOutOfReach(err).Error(); !strings.Contains(got, "the leader has this address") {
+			t.Errorf("the leader at %s: %s", c.manager, got)
+		}
+	}
+}
