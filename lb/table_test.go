@@ -104,7 +104,7 @@ func TestCompile(t *testing.T) {
 
 func TestNodeAddr(t *testing.T) {
 	for addr, want := range map[string]string{
-		"192.0.2.1": "192.0.2.1", "127.0.0.1": "invalid IP", "0.0.0.0": "invalid IP", "": "invalid IP", "fd00::1": "invalid IP", "host": "invalid IP",
+		"192.0.2.1": "192.0.2.1", "127.0.0.1": "invalid IP", "0.0.0.0": "invalid IP", "": "invalid IP", "fd00::1": "192.0.0.8", "::1": "invalid IP", "host": "invalid IP",
 	} {
 		if got := (&api.Node{DataPath: addr}).ReplyAddr().String(); got != want {
 			t.Errorf("%q: got %s, want %s", addr, got, want)

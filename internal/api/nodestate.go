@@ -189,8 +189,12 @@ func (s *NodeState) Knows(nodeID string) bool {
 	return ok
 }
 
-// ReplyAddr returns the address by which others know the node, if a container can reply to it; else
-// the zero one.
+// NoIPv4 stands for a node with IPv6 alone in the IPv4 packets that it sends to tasks: the dummy address
+// of RFC 7600. No host has it, and replies return the way that the request came.
+var NoIPv4 = netip.AddrFrom4([4]byte{192, 0, 0, 8})
+
+// ReplyAddr returns the IPv4 address by which others know the node, if a container can reply to it; NoIPv4
+// if they know it by IPv6 alone; else the zero one.
 func (n *Node) ReplyAddr() netip.Addr {
 	if n == nil {
 		return netip.Addr{}
@@ -199,6 +203,9 @@ func (n *Node) ReplyAddr() netip.Addr {
 		if a, err := netip.ParseAddr(s); err == nil && a.Is4() && !a.IsLoopback() && !a.IsUnspecified() {
 			return a
 		}
+	}
+	if a, err := netip.ParseAddr(n.DataPath); err == nil && a.IsGlobalUnicast() {
+		return NoIPv4
 	}
 	return netip.Addr{}
 }

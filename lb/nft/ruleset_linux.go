@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/api"
 	"shoal/lb"
 	"shoal/network/netkit"
 )
@@ -150,7 +151,7 @@ func baseChains(f netkit.Family, client netip.Addr) []netkit.Chain {
 		},
 		{
 			Name: "postrouting", Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookPostrouting, Priority: prioSNAT,
-			Rules: slices.Concat([]netkit.Rule{
+			Rules: slices.Concat(withoutIPv4(f, client), []netkit.Rule{
 				{
 					Why:   "another node redirected it; keep the client's address",
 					Exprs: netkit.Join(netkit.ToContainer(), netkit.ViaOtherNode(), keepSource(f)),
@@ -275,6 +276,18 @@ func sentBack(f netkit.Family, client netip.Addr) []netkit.Rule {
 	return []netkit.Rule{{
 		Why:   "a node that reaches its own task by this one",
 		Exprs: netkit.Join(netkit.ToTunnel(), isNode, netkit.SourceNAT(client)),
+	}}
+}
+
+// withoutIPv4 lets the daemon of a node with IPv6 alone reach tasks on other nodes, as HTTP routes do. The
+// kernel sends from an address such as that of the engine's bridge, which the other node has, too.
+func withoutIPv4(f netkit.Family, client netip.Addr) []netkit.Rule {
+	if client != api.NoIPv4 {
+		return nil
+	}
+	return []netkit.Rule{{
+		Why:   "this host has no IPv4 address of its own",
+		Exprs: netkit.Join(netkit.ToTunnel(), f.DestIn(setSubnets), netkit.SourceLocal(), netkit.SourceNAT(client)),
 	}}
 }
 

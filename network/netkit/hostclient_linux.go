@@ -4,6 +4,8 @@ import (
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
+
+	"shoal/internal/api"
 )
 
 // HostClient returns the address that tasks see for clients whose own address they could not answer,
@@ -16,6 +18,9 @@ func (f Family) HostClient(node netip.Addr) netip.Addr {
 	}
 	if f == IPv6 && node.Is4() {
 		return NodeAddr6(node)
+	}
+	if node == api.NoIPv4 {
+		return node
 	}
 	routes, err := netlink.RouteGet(node.AsSlice())
 	if err != nil || len(routes) == 0 {
