@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -54,6 +55,21 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	create(t, h1, "--name", "own", "--mode", "global", "--publish", "8080:80", "127.0.0.1:9/own:v1")
 	served(t, bed.Client(), url(h1, "8080"), 3)
 	served(t, bed.Client(), byIPv6(url(h3, "8080")), 3)
+	// The host itself reaches the tasks of others by IPv4, which its HTTP routes depend on, too.
+	served(t, h3, "http://127.0.0.1:8080/", 3)
+	testbed.Must(t, h1.Shoal("service", "update", "-d", "--label-add", "shoal.http=own.test", "--label-add", "shoal.http.tls=off", "--label-add", "shoal.http.port=80", "own"))
+	seen := map[string]bool{}
+	testbed.Eventually(t, patience, func() error {
+		r := h3.Run(t.Context(), "curl", "-fsm2", "-H", "Host: own.test", "http://[::1]/")
+		if task, _, ok := strings.Cut(r.Stdout, "\n"); ok {
+			seen[task] = true
+		}
+		if len(seen) < 3 {
+			return fmt.Errorf("the route leads to %d of 3 tasks: %v", len(seen), r.Err())
+		}
+		return nil
+	})
+	testbed.Must(t, h1.Shoal("service", "update", "-d", "--label-rm", "shoal.http", "--label-rm", "shoal.http.tls", "--label-rm", "shoal.http.port", "own"))
 
 	restart(t, h3) // it finds the managers by what it has saved
 	restart(t, h1) // another manager leads
