@@ -121,7 +121,7 @@ func (u *upgrade) getsIPv6(t *testing.T, client *testbed.Host) {
 
 // newFields matches fields of nodes and tasks that the last release does not know.
 // A manager that has run it lacks them until the node reports to another leader.
-var newFields = regexp.MustCompile(`,"(Ranges|Features|HostAddrs|HeldAddrs|MustListen)":\[[^]]*\]|,"Listening":\{[^}]*\}`)
+var newFields = regexp.MustCompile(`,"(Ranges|Features|HostAddrs|HeldAddrs|MustListen)":\[[^]]*\]|,"(Listening|Second)":\{[^}]*\}`)
 
 type upgrade struct {
 	hosts, managers []*testbed.Host
