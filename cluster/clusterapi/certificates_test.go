@@ -178,6 +178,9 @@ func TestTunnelsMatch(t *testing.T) {
 	six := join
 	six.Addr, six.DataPath = "[fd00::3]:2377", "fd00::3"
 	_, err = clusterapi.Admit(t.Context(), w.Control, six)
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "has no tunnels over IPv6: upgrade it first")
+	six.Features = api.Features()
+	_, err = clusterapi.Admit(t.Context(), w.Control, six)
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "this machine has IPv6 alone (fd00::3), and node h1 IPv4 alone (10.0.0.1): that node needs an IPv6 address")
 	join.Second.DataPath = netip.MustParseAddr("fd00::2")
 	if _, err := clusterapi.Admit(t.Context(), w.Control, join); err != nil {

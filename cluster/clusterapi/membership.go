@@ -70,7 +70,7 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 		}
 		tx.Check(cl) // a token rotated in the meantime must not be accepted
 		if !cl.Underlay.On() {
-			err = checkTunnels(&tx.View, a.addrs())
+			err = checkTunnels(&tx.View, a)
 		} else if a.Underlay == nil {
 			out, err = offerUnderlay(cl, a)
 			return err
@@ -124,8 +124,13 @@ func reachManagers(v *store.View, from api.NodeAddrs, managers []swarm.Peer) {
 
 // checkTunnels rejects a node that has no IP version in common with a member, or that could not reach the
 // only one.
-func checkTunnels(v *store.View, joining api.NodeAddrs) error {
+func checkTunnels(v *store.View, a JoinRequest) error {
+	joining := a.addrs()
 	other := joining.DataPath
+	if other.Is6() && len(a.Features) == 0 {
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+			"this machine has IPv6 alone (%s), and its release of shoal has no tunnels over IPv6: upgrade it first", other))
+	}
 	for n := range v.Nodes.All() {
 		at, err := netip.ParseAddr(n.DataPath)
 		switch name := control.NodeName(v, n.ID); {

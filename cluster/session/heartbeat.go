@@ -3,8 +3,6 @@ package session
 import (
 	"context"
 	"fmt"
-	"net"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -67,77 +65,6 @@ func (p *heartbeatMonitor) recordHeartbeat(nodeID string, r timing) {
 	if !known || r.metered != before.metered {
 		p.joined.Notify()
 	}
-}
-
-// hello stores a node's description, and that it is READY, or DOWN if its engine is
-// gone.
-func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h *Hello) error {
-	status := swarm.NodeStatus{State: swarm.NodeStateReady, Message: h.EngineSilent, Addr: host(h.Addr)}
-	if h.EngineError != "" {
-		status.State, status.Message = swarm.NodeStateDown, h.EngineError
-	}
-	p.recordHeartbeat(nodeID, r)
-	changed, holder := false, ""
-	err := p.store.Update(ctx, func(tx *store.Tx) error {
-		n, ok := tx.Nodes.Get(nodeID)
-		if !ok {
-			return fmt.Errorf("node %s is not a member of this cluster", nodeID)
-		}
-		next := api.Clone(n)
-		if h.Description.Hostname != "" {
-			next.Description = h.Description
-		}
-		next.Description.TLSInfo = h.Description.TLSInfo // valid even if the rest is empty because the engine is gone
-		next.SetStatus(status, time.Now())
-		next.NoEngine = status.Message != ""
-		next.Addr, next.DataPath, next.Networkless = h.Addr, h.DataPath, h.Networkless
-		next.Ranges, next.Features, next.Second = h.Ranges, h.Features, h.Second
-		next.HostAddrs, next.HeldAddrs = h.HostAddrs, h.HeldAddrs
-		if holder = keyHolder(&tx.View, n, h.WireGuard); holder == "" {
-			next.SetWireGuard(h.WireGuard, time.Now())
-		}
-		if c := tx.Cluster(); c != nil && n.Underlay.Addr.IsValid() {
-			next.Underlay.Endpoints = c.Underlay.UsableEndpoints(h.Endpoints)
-		}
-		if changed = !reflect.DeepEqual(n, next); !changed {
-			return nil
-		}
-		return tx.Put(next)
-	})
-	if err != nil {
-		return fmt.Errorf("note that node %s is %s: %w", nodeID, status.State, err)
-	}
-	p.recordHeartbeat(nodeID, r) // no frame of the node was read during the write
-	if holder != "" {
-		p.log.Warn("a node reports the WireGuard key of another as its own; it keeps those that it had", zap.String("node", nodeID), zap.String("other", holder))
-	}
-	if changed {
-		p.log.Info("node reported", zap.String("node", nodeID), zap.String("state", string(status.State)), zap.String("message", status.Message))
-	}
-	return nil
-}
-
-// keyHolder returns another node of the WireGuard network that has one of the keys that n reports, and whose packets
-// would not arrive any more; "" if there is none.
-func keyHolder(v *store.View, n *api.Node, reported api.WireGuard) string {
-	if !n.Underlay.Addr.IsValid() || reported == n.WireGuard {
-		return ""
-	}
-	keys := reported.All()
-	for o := range v.Nodes.All() {
-		if o.ID != n.ID && slices.ContainsFunc(o.WireGuard.All(), func(k string) bool { return slices.Contains(keys, k) }) {
-			return o.ID
-		}
-	}
-	return ""
-}
-
-func host(addr string) string {
-	h, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return addr
-	}
-	return h
 }
 
 // run declares nodes DOWN when they are overdue.
