@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -164,22 +163,11 @@ func (h *Host) CPUTime(is func(argv []string) bool) (all time.Duration, err erro
 	found, err := h.processes(is)
 	for _, p := range found {
 		defer p.close()
-		threads, err := filepath.Glob(filepath.Join("/proc", strconv.Itoa(p.pid), "task/*/schedstat"))
-		if err != nil {
-			return 0, err
+		var used unix.Timespec // by the process's clock, which counts threads that have ended, too
+		if err := unix.ClockGettime(int32(^p.pid<<3|2), &used); err != nil { // as clock_getcpuclockid(3) makes it
+			return 0, fmt.Errorf("processor time of process %d: %w", p.pid, err)
 		}
-		for _, path := range threads {
-			raw, err := os.ReadFile(path)
-			if err != nil {
-				continue // the thread has ended
-			}
-			ns, _, _ := strings.Cut(string(raw), " ")
-			n, err := strconv.ParseInt(ns, 10, 64)
-			if err != nil {
-				return 0, fmt.Errorf("%s: %w", path, err)
-			}
-			all += time.Duration(n)
-		}
+		all += time.Duration(used.Nano())
 	}
 	return all, err
 }
