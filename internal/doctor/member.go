@@ -170,7 +170,7 @@ func (f *findings) alone(self string, p Peer) {
 	case "alive":
 		f.ok(CheckReach, p.Name(), "its daemon answers gossip: UDP works both ways")
 	case "gone":
-		f.warn(CheckReach, p.Name(), "gossip has no sign of life from this host either", `if it is gone for good: "shoal node rm --force `+p.Name()+`" on a manager`)
+		f.warn(CheckReach, p.Name(), "gossip has no sign of life from this host either", "if it is gone for good: "+Node{Name: p.Name(), Manager: p.Manager}.forget()+" on a manager")
 	}
 	f.warn(CheckReach, p.Name()+" -> "+self, "could not be checked, because "+p.Name()+" cannot be asked", `run "shoal doctor" there`)
 }
@@ -234,7 +234,7 @@ func (f *findings) raft(m *Member) {
 	}
 	if leader == "" {
 		f.fail(CheckRaft, "leader", "no manager that could be asked knows a leader: tasks run on, and nothing can be changed",
-			`start the managers that are down until more than half of them run; if they are lost for good, "shoal swarm init --force-new-cluster" on one that is left, or without any, "shoal backup restore" on a new host`)
+			`start the managers that are down, or mend the network to them, until more than half of them run; only if they are lost for good, "shoal swarm init --force-new-cluster" on one that is left, or without any, "shoal backup restore" on a new host`)
 		return
 	}
 	self := m.Raft != nil && m.Raft.State == "Leader"
