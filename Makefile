@@ -94,7 +94,7 @@ bench: build ## measure against Docker and Docker Swarm (as root)
 
 NODES     ?= 100,200,400,800
 PER       ?= 10
-SCENARIOS ?= join,idle,place,one,crash,update,loss,leader,restart
+SCENARIOS ?= join,idle,place,record,one,crash,update,loss,leader,restart
 PORTS     ?= yes
 PROFILE   ?=
 

@@ -378,7 +378,7 @@ func (b *scaleBench) measure(name string) float64 {
 	fmt.Printf("scenario=%s nodes=%d tasks=%d cpu_ms=%.1f wall_ms=%.0f bytes_per_node=%.0f heap_mb=%d\n",
 		name, b.nodes, b.running.Load(), mean.cpu, mean.wall, mean.bytes, m.HeapAlloc>>20)
 	fmt.Printf("state after=%s peak_mb=%d live_peak_mb=%d raft_log_mb=%d snapshots_mb=%d\n", name, peakMemory()>>20, b.live>>20,
-		filesSize(filepath.Join(b.dir, "m1", "raft", "*.db"))>>20, filesSize(filepath.Join(b.dir, "m1", "raft", "snapshots", "*"))>>20)
+		filesSize(filepath.Join(b.dir, "m1", "raft", "*.wal"))>>20, filesSize(filepath.Join(b.dir, "m1", "raft", "snapshots", "*"))>>20)
 	return mean.cpu
 }
 

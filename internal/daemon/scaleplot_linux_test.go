@@ -12,7 +12,7 @@ import (
 // scenario.
 func plot(order []string, costs map[string][][2]float64) string {
 	const width, height, left, right, top, bottom = 720.0, 420.0, 70.0, 90.0, 30.0, 50.0
-	colors := []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#56b4e9", "#e69f00", "#000000", "#999999", "#8c564b"}
+	colors := []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#56b4e9", "#e69f00", "#000000", "#999999", "#8c564b", "#9467bd"}
 	low, high := [2]float64{math.Inf(1), math.Inf(1)}, [2]float64{math.Inf(-1), math.Inf(-1)}
 	for _, points := range costs {
 		for _, p := range points {

@@ -163,7 +163,7 @@ func (h *Host) CPUTime(is func(argv []string) bool) (all time.Duration, err erro
 	found, err := h.processes(is)
 	for _, p := range found {
 		defer p.close()
-		var used unix.Timespec // by the process's clock, which counts threads that have ended, too
+		var used unix.Timespec                                               // by the process's clock, which counts threads that have ended, too
 		if err := unix.ClockGettime(int32(^p.pid<<3|2), &used); err != nil { // as clock_getcpuclockid(3) makes it
 			return 0, fmt.Errorf("processor time of process %d: %w", p.pid, err)
 		}
