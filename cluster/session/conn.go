@@ -36,10 +36,10 @@ type conn struct {
 	clients atomic.Pointer[map[string]bool] // services that clients reach through the node; nil if none
 	at      atomic.Pointer[round]           // that the session has read last; nil before
 
-	told     atomic.Pointer[timing] // what the node was sent last; nil before the Welcome
-	lastBeat atomic.Int64           // by clock: when the node was last sent something that counts as a heartbeat
-	beatDue  atomic.Bool            // the next turn sends something in any case
-	delivery delivery
+	told         atomic.Pointer[timing] // what the node was sent last; nil before the Welcome
+	lastSent     atomic.Int64           // by clock: when the node was last sent something that counts as a heartbeat
+	heartbeatDue atomic.Bool            // the next turn sends something in any case
+	delivery     delivery
 }
 
 func newConn(s *Server, ctx context.Context, nodeID string) *conn {

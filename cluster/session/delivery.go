@@ -30,7 +30,7 @@ type message struct {
 	taken   func() // if set, it is called when the last frame is on its way
 }
 
-// delivery sends messages to a node in their order. Nobody waits for it: the caller writes
+// delivery sends messages to a node in their order. It never blocks: the caller writes
 // what the socket takes at once, which is nearly always everything, and only otherwise
 // does a goroutine go on.
 type delivery struct {

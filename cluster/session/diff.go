@@ -68,7 +68,7 @@ func diffTasks(out []leaderFrame, old, next *api.NodeState) []leaderFrame {
 		}
 	}
 	for id, a := range next.Tasks {
-		if o := old.Tasks[id]; o == nil || !sameTerms(o, a) || !sameTask(o.Task, a.Task) {
+		if o := old.Tasks[id]; o == nil || !sameCommon(o, a) || !sameTask(o.Task, a.Task) {
 			out = append(out, taskFrame(a))
 		}
 	}
@@ -93,8 +93,8 @@ func revisions(s *api.NodeState) map[string]*api.Revision {
 	return m
 }
 
-// sameTerms reports whether two assignments are the same, apart from their tasks and revisions.
-func sameTerms(a, b *api.Assignment) bool {
+// sameCommon reports whether two assignments are the same, apart from their tasks and revisions.
+func sameCommon(a, b *api.Assignment) bool {
 	return a.RegistryAuth == b.RegistryAuth && a.ClusterAuth == b.ClusterAuth && reflect.DeepEqual(a.MountAuths, b.MountAuths) && a.Draining == b.Draining && reflect.DeepEqual(a.AllowFrom, b.AllowFrom) && a.Scope.Equal(b.Scope) && a.Stay == b.Stay
 }
 

@@ -137,7 +137,8 @@ type commit struct {
 	Quiet bool `json:",omitempty"`
 }
 
-// appendFrame appends the commit as encode would, which takes longer than all the rest of a small change.
+// appendFrame appends the commit's frame. Every node gets one for each change, and encode would look
+// at all fields of a leaderFrame.
 func (c commit) appendFrame(b []byte) []byte {
 	b = strconv.AppendUint(append(b, `{"Commit":{"Index":`...), c.Index, 10)
 	b = strconv.AppendUint(append(b, `,"Number":`...), c.Number, 10)

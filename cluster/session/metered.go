@@ -101,7 +101,7 @@ func (w *writer) postpone() bool {
 // restricts reports whether a task of a node accepts only some clients, which it must know.
 func restricts(own *ownPart) bool {
 	for _, t := range own.tasks {
-		if from := t.terms.AllowFrom; from == nil || *from != "" {
+		if from := t.common.AllowFrom; from == nil || *from != "" {
 			return true
 		}
 	}

@@ -10,20 +10,20 @@ import (
 // ownPart is what a session keeps of ownState. A cluster may have a million tasks, and the
 // assignments of those of one revision nearly always differ only in the task: they share the rest.
 type ownPart struct {
-	rest  *api.NodeState // without tasks
-	tasks map[string]ownTask
-	terms map[*api.Revision]*api.Assignment // the latest for each revision of the tasks
+	rest   *api.NodeState // without tasks
+	tasks  map[string]ownTask
+	common map[*api.Revision]*api.Assignment // the latest for each revision of the tasks
 }
 
 // ownTask is an assignment in two parts.
 type ownTask struct {
-	task  *api.Task
-	terms *api.Assignment // without a task
+	task   *api.Task
+	common *api.Assignment // without a task
 }
 
 // keep takes a state apart.
 func keep(s *api.NodeState) *ownPart {
-	o := &ownPart{rest: s, tasks: make(map[string]ownTask, len(s.Tasks)), terms: map[*api.Revision]*api.Assignment{}}
+	o := &ownPart{rest: s, tasks: make(map[string]ownTask, len(s.Tasks)), common: map[*api.Revision]*api.Assignment{}}
 	for _, a := range s.Tasks {
 		o.put(*a)
 	}
@@ -32,10 +32,10 @@ func keep(s *api.NodeState) *ownPart {
 }
 
 func (o *ownPart) put(a api.Assignment) {
-	t := ownTask{task: a.Task, terms: o.terms[a.Revision]}
-	if a.Task = nil; t.terms == nil || !sameTerms(t.terms, &a) {
-		t.terms = new(a)
-		o.terms[a.Revision] = t.terms
+	t := ownTask{task: a.Task, common: o.common[a.Revision]}
+	if a.Task = nil; t.common == nil || !sameCommon(t.common, &a) {
+		t.common = new(a)
+		o.common[a.Revision] = t.common
 	}
 	o.tasks[t.task.ID] = t
 }
@@ -48,7 +48,7 @@ func (o *ownPart) state() *api.NodeState {
 	s := *o.rest
 	s.Tasks = make(map[string]*api.Assignment, len(o.tasks))
 	for id, t := range o.tasks {
-		a := *t.terms
+		a := *t.common
 		a.Task, s.Tasks[id] = t.task, &a
 	}
 	return &s
@@ -66,20 +66,20 @@ func (o *ownPart) advance(v *store.View, now tables, ids map[string]bool) (frame
 		}
 		old, had := o.tasks[id]
 		if had && !news && sameTask(old.task, t) {
-			o.tasks[t.ID] = ownTask{t, old.terms}
+			o.tasks[t.ID] = ownTask{t, old.common}
 			continue
 		}
 		a := assignment(v, t, now)
-		if a == nil || t.NodeID != o.rest.Node.ID || had && old.terms.Revision.ID != a.Revision.ID || o.mayLack(v, a) {
+		if a == nil || t.NodeID != o.rest.Node.ID || had && old.common.Revision.ID != a.Revision.ID || o.mayLack(v, a) {
 			return nil, false
 		}
 		next = append(next, a)
 	}
 	for _, a := range next {
-		if o.terms[a.Revision] == nil {
+		if o.common[a.Revision] == nil {
 			frames = append(frames, leaderFrame{Revision: a.Revision})
 		}
-		if old, had := o.tasks[a.Task.ID]; !had || !sameTerms(old.terms, a) || !sameTask(old.task, a.Task) {
+		if old, had := o.tasks[a.Task.ID]; !had || !sameCommon(old.common, a) || !sameTask(old.task, a.Task) {
 			frames = append(frames, taskFrame(a))
 		}
 		o.put(*a)

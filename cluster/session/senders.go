@@ -112,7 +112,7 @@ func (s *Server) sendHeartbeats(ctx context.Context) error {
 		case <-ticker.C:
 			soon := clock() + int64(step/10) // the last one may have been a little late
 			for _, c := range s.all() {
-				if t := c.told.Load(); t != nil && !t.metered && c.lastBeat.Load()+int64(t.interval()) <= soon {
+				if t := c.told.Load(); t != nil && !t.metered && c.lastSent.Load()+int64(t.interval()) <= soon {
 					c.heartbeat()
 				}
 			}
@@ -127,11 +127,11 @@ var leaderBeat = message{encoded: [][]byte{encode(leaderFrame{Beat: true})}}
 // has to read on, or it would keep every round since the one that it has read. If the senders
 // have not come to that by the next call, the heartbeat does not wait any longer.
 func (c *conn) heartbeat() {
-	if end, _, _ := c.server.latest(); end != nil && end.round != c.at.Load() && !c.beatDue.Swap(true) {
+	if end, _, _ := c.server.latest(); end != nil && end.round != c.at.Load() && !c.heartbeatDue.Swap(true) {
 		c.server.senders.wake(c)
 		return
 	}
-	c.lastBeat.Store(clock())
+	c.lastSent.Store(clock())
 	if !c.delivery.busy() {
 		c.delivery.send(leaderBeat)
 	}

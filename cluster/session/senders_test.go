@@ -31,7 +31,7 @@ func (r *journalRig) begin(id string, reads bool) <-chan string {
 	return writes
 }
 
-// rename changes something that all nodes have to hear of at once.
+// rename changes something that all nodes must receive at once.
 func (r *journalRig) rename(hostname string) {
 	n := &api.Node{Meta: api.Meta{ID: "n3"}}
 	n.Description.Hostname = hostname
@@ -40,8 +40,8 @@ func (r *journalRig) rename(hostname string) {
 
 var betweenBeats = timing{period: defaultHeartbeat}.interval()
 
-// TestStuckNodesDelayNobody: one sender serves a node that reads beside many that do not.
-func TestStuckNodesDelayNobody(t *testing.T) {
+// TestStuckNodesDelayNoOthers: one sender serves a node that reads beside many that do not.
+func TestStuckNodesDelayNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newJournalRig(t)
 		for i := range 10 {
@@ -79,7 +79,7 @@ func TestHeartbeatsWaitForNoState(t *testing.T) {
 	})
 }
 
-// TestStateCountsAsHeartbeat: a node that hears of changes needs none, until they end.
+// TestStateCountsAsHeartbeat: a node that receives changes needs none, until they end.
 func TestStateCountsAsHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newJournalRig(t)

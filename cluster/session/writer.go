@@ -24,7 +24,7 @@ func (w *writer) begin(s *stream) {
 	if cl := w.server.cfg.Store.View().Cluster(); cl != nil {
 		hello.ClusterID, hello.DataPathPort, hello.AddrPools = cl.ID, cl.DataPathPort, cl.Pools()
 	}
-	w.lastBeat.Store(clock())
+	w.lastSent.Store(clock())
 	w.told.Store(&beats)
 	w.delivery.begin(s, message{frames: []leaderFrame{{Welcome: &hello}}, taken: w.done})
 }
@@ -34,7 +34,7 @@ func (w *writer) write() {
 	if w.ctx.Err() != nil {
 		return
 	}
-	beat := w.beatDue.Swap(false)
+	beat := w.heartbeatDue.Swap(false)
 	if !beat && w.postpone() {
 		w.done()
 		return
@@ -52,7 +52,7 @@ func (w *writer) write() {
 		m = leaderBeat
 	}
 	m.taken = w.done
-	w.lastBeat.Store(clock())
+	w.lastSent.Store(clock())
 	w.delivery.send(m)
 }
 
