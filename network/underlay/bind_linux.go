@@ -13,6 +13,7 @@ import (
 
 	"shoal/internal/notify"
 	"shoal/network/underlay/paths"
+	"shoal/network/wireguard"
 )
 
 // bind is what wireguard-go takes for its socket. To it, each peer is always at its address inside; the table
@@ -32,7 +33,7 @@ type socket struct {
 }
 
 func newBind(wake notify.Chan) *bind {
-	udp := newUDPSocket()
+	udp := wireguard.NewBind()
 	b := &bind{Bind: udp, table: paths.New(socket{udp, wake}), streamed: make(chan streamedPacket, streamQueue)}
 	b.pool.Store(&netip.Prefix{})
 	return b

@@ -3,7 +3,7 @@
 // if there is one, and otherwise a tun device that a process of this same program serves.
 // Like a kernel device, that process outlives the daemon that started it.
 //
-// Package underlay uses the same keys and the same kind of tun device.
+// Package underlay uses the same keys, and the same kinds of tun device and socket.
 //
 // An address inside belongs to a key, not to a node: see Address.
 package wireguard

@@ -7,7 +7,6 @@ import (
 	"os/signal"
 
 	"golang.org/x/sys/unix"
-	"golang.zx2c4.com/wireguard/conn"
 	"golang.zx2c4.com/wireguard/device"
 	"golang.zx2c4.com/wireguard/ipc"
 )
@@ -32,7 +31,7 @@ func Serve(ctx context.Context, name string, complain func(format string, args .
 	if err != nil {
 		return fmt.Errorf("make %s: %w", name, err)
 	}
-	wg := device.NewDevice(dev, conn.NewDefaultBind(), &device.Logger{
+	wg := device.NewDevice(dev, NewBind(), &device.Logger{
 		Verbosef: device.DiscardLogf,
 		Errorf: func(format string, args ...any) {
 			if _, err := net.InterfaceByName(name); err == nil { // its removal is the normal end

@@ -4,12 +4,19 @@ package meshtest
 
 import (
 	"fmt"
+	"net/netip"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
+	ip6 "golang.org/x/net/ipv6"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
 	"shoal/internal/api"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
+	"shoal/network/wireguard"
 )
 
 // TestMixedVersions: a node with IPv6 alone joins two that use IPv4, and leaves again.
@@ -107,4 +114,45 @@ func mixed(t *testing.T, kind func(*api.Network), mtu int) {
 		t.Errorf("after the node has left, the first tunnel must be the same, and the second gone:\n%s", got)
 	}
 	want(ipv4, peers[one], "tcp", "10.1.0.12:80", "a2 10.1.0.11")
+}
+
+// TestWireGuardPeersOfBothVersions: the first packet for each peer goes to that peer's address, also right after
+// one for a peer of the other IP version. Traffic alone would not tell: a lost handshake is repeated.
+func TestWireGuardPeersOfBothVersions(t *testing.T) {
+	ns := nettest.NewNS(t)
+	ns.Must(func() error { return sh("ip -6 route add local fd00::/16 dev lo") })
+	key := func() wireguard.Key {
+		k, err := wgtypes.GeneratePrivateKey()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return k
+	}
+	c := wireguard.Config{Private: key(), Port: 4790, MTU: 1420}
+	c.Own = []wireguard.Key{c.Private.PublicKey()}
+	sockets := map[netip.AddrPort]*ip6.PacketConn{}
+	for i := range 16 {
+		six := netip.MustParseAddrPort(fmt.Sprintf("[fd00::%d]:%d", 1+i, 7000+i))
+		for _, at := range []netip.AddrPort{netip.AddrPortFrom(netkit.Localhost, 6000), six} {
+			c.Peers = append(c.Peers, wireguard.Peer{Key: key().PublicKey(), Endpoint: at})
+		}
+		sockets[six] = ip6.NewPacketConn(ns.ListenUDP(fmt.Sprintf("[::]:%d", six.Port())))
+		if err := sockets[six].SetControlMessage(ip6.FlagDst, true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The name of its control socket must be unique on the machine.
+	device := wireguard.New(fmt.Sprintf("both%d", os.Getpid()), "/proc/self/exe", wireguardCommand)
+	t.Cleanup(func() { ns.Must(device.Remove) })
+	ns.Must(func() error { _, err := device.Set(c); return err })
+	for at, socket := range sockets {
+		_ = socket.SetReadDeadline(time.Now().Add(patient))
+		_, packet, _, err := socket.ReadFrom(make([]byte, 200))
+		if err != nil {
+			t.Fatalf("no handshake for %s: %v", at, err)
+		}
+		if !packet.Dst.Equal(at.Addr().AsSlice()) {
+			t.Errorf("the handshake for %s went to %s", at.Addr(), packet.Dst)
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package underlay
+package wireguard
 
 import (
 	"net"
@@ -18,7 +18,8 @@ type udpSocket struct {
 
 type bindsByVersion struct{ four, six conn.Bind }
 
-func newUDPSocket() *udpSocket { return &udpSocket{Bind: conn.NewStdNetBind()} }
+// NewBind returns the UDP socket of a device.
+func NewBind() conn.Bind { return &udpSocket{Bind: conn.NewStdNetBind()} }
 
 func (u *udpSocket) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
 	four := conn.NewStdNetBind()
