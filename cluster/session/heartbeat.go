@@ -25,6 +25,8 @@ type heartbeatMonitor struct {
 	hosts  reachability
 	onDown func(nodeID string) // ends the node's session, if any: the node must send Hello again
 
+	conflicts *conflictResolver
+
 	mu    sync.Mutex
 	signs map[string]lastHeartbeat // every node that has sent something since it was last DOWN
 	// recentlyDown has nodes that were recently declared DOWN, with the time until
@@ -49,7 +51,7 @@ type reachability interface {
 }
 
 func newHeartbeatMonitor(s *store.Store, log *zap.Logger, period func() time.Duration, hosts reachability, onDown func(string)) *heartbeatMonitor {
-	return &heartbeatMonitor{store: s, log: log, period: period, hosts: hosts, onDown: onDown, signs: map[string]lastHeartbeat{}, recentlyDown: map[string]time.Time{}, ready: notify.NewChan(), joined: notify.NewChan()}
+	return &heartbeatMonitor{store: s, log: log, period: period, hosts: hosts, onDown: onDown, conflicts: newConflictResolver(s, log), signs: map[string]lastHeartbeat{}, recentlyDown: map[string]time.Time{}, ready: notify.NewChan(), joined: notify.NewChan()}
 }
 
 // recordHeartbeat records that a node is alive, and how often it sends heartbeats.
@@ -111,13 +113,14 @@ func (p *heartbeatMonitor) run(ctx context.Context) error {
 				return err
 			}
 		}
-		if !now.hold {
-			for _, id := range now.overdue {
-				if err := p.down(ctx, id); err != nil {
-					return err
-				}
-				now.next = 0 // writing took time: check the others at once
+		for _, id := range now.overdue {
+			if now.hold && !p.conflicts.isReplaced(id) {
+				continue
 			}
+			if err := p.down(ctx, id); err != nil {
+				return err
+			}
+			now.next = 0 // writing took time: check the others at once
 		}
 		// Set both together: the time spent above must not count as a delay.
 		due = time.Now().Add(now.next)

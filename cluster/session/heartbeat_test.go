@@ -159,9 +159,10 @@ func watch(t *testing.T, workers int) *ward {
 		w.put(fmt.Sprint("w", i+1), swarm.NodeStateReady)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { defer close(done); _ = w.run(ctx) }()
-	t.Cleanup(func() { cancel(); <-done })
+	var running sync.WaitGroup
+	running.Go(func() { _ = w.run(ctx) })
+	running.Go(func() { _ = w.conflicts.run(ctx) })
+	t.Cleanup(func() { cancel(); running.Wait() })
 	return w
 }
 

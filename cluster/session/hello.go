@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -28,7 +27,7 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		status.State, status.Message = swarm.NodeStateDown, h.EngineError
 	}
 	p.recordHeartbeat(nodeID, r)
-	changed, holder, owner := false, "", ""
+	changed, conflict := false, ""
 	err := p.store.Update(ctx, func(tx *store.Tx) error {
 		n, ok := tx.Nodes.Get(nodeID)
 		if !ok {
@@ -44,15 +43,10 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		next.Description.TLSInfo = h.Description.TLSInfo // valid even if the rest is empty because the engine is gone
 		next.SetStatus(status, time.Now())
 		next.NoEngine = status.Message != ""
-		next.Addr, next.DataPath, next.Networkless = h.Addr, h.DataPath, h.Networkless
-		next.Ranges, next.Features = h.Ranges, h.Features
-		if owner = secondOwner(&tx.View, n, h.Second); owner == "" {
-			next.Second = h.Second
-		}
+		next.Addr, next.Ranges, next.Features = h.Addr, h.Ranges, h.Features
 		next.HostAddrs, next.HeldAddrs = h.HostAddrs, h.HeldAddrs
-		if holder = keyHolder(&tx.View, n, h.WireGuard); holder == "" {
-			next.SetWireGuard(h.WireGuard, time.Now())
-		}
+		reported := api.Tunnels{DataPath: h.DataPath, Second: h.Second, WireGuard: h.WireGuard, Networkless: h.Networkless}
+		conflict = setTunnels(next, reported, p.conflicts.others(&tx.View, nodeID), time.Now())
 		if c := tx.Cluster(); c != nil && n.Underlay.Addr.IsValid() {
 			next.Underlay.Endpoints = c.Underlay.UsableEndpoints(h.Endpoints)
 		}
@@ -65,45 +59,15 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		return fmt.Errorf("note that node %s is %s: %w", nodeID, status.State, err)
 	}
 	p.recordHeartbeat(nodeID, r) // no frame of the node was read during the write
-	if holder != "" {
-		p.log.Warn("a node reports the WireGuard key of another as its own; it keeps those that it had", zap.String("node", nodeID), zap.String("other", holder))
+	if !changed {
+		return nil
 	}
-	if owner != "" {
-		p.log.Warn("a node reports the address of another as its own; it keeps the one that it had", zap.String("node", nodeID), zap.String("other", owner), zap.Stringer("address", h.Second.DataPath))
-	}
-	if changed {
-		p.log.Info("node reported", zap.String("node", nodeID), zap.String("state", string(status.State)), zap.String("message", status.Message))
+	p.conflicts.index(nodeID) // at once: the next Hello of another node may come before the feed is read
+	p.log.Info("node reported", zap.String("node", nodeID), zap.String("state", string(status.State)), zap.String("message", status.Message))
+	if conflict != "" {
+		p.conflicts.logConflict(nodeID, conflict)
 	}
 	return nil
-}
-
-// keyHolder returns another node of the WireGuard network that has one of the keys that n reports, and whose packets
-// would not arrive any more; "" if there is none.
-func keyHolder(v *store.View, n *api.Node, reported api.WireGuard) string {
-	if !n.Underlay.Addr.IsValid() || reported == n.WireGuard {
-		return ""
-	}
-	keys := reported.All()
-	for o := range v.Nodes.All() {
-		if o.ID != n.ID && slices.ContainsFunc(o.WireGuard.All(), func(k string) bool { return slices.Contains(keys, k) }) {
-			return o.ID
-		}
-	}
-	return ""
-}
-
-// secondOwner returns another READY node whose tunnels end where n says that its own over IPv6 do, and
-// whose packets would not arrive any more; "" if there is none.
-func secondOwner(v *store.View, n *api.Node, reported api.Second) string {
-	if !reported.DataPath.IsValid() || reported.DataPath == n.Second.DataPath {
-		return ""
-	}
-	for o := range v.Nodes.All() {
-		if o.ID != n.ID && o.Status.State == swarm.NodeStateReady && o.Addrs().DataPath6() == reported.DataPath {
-			return o.ID
-		}
-	}
-	return ""
 }
 
 func host(addr string) string {

@@ -128,6 +128,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 	g.Go(func() error { return status.run(ctx) })
 	g.Go(func() error { return p.run(ctx) })
+	g.Go(func() error { return p.conflicts.run(ctx) })
 	g.Go(func() error { return s.watchClaim(ctx) })
 	g.Go(func() error { return s.sendHeartbeats(ctx) })
 	for range runtime.GOMAXPROCS(0) {

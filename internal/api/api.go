@@ -237,6 +237,8 @@ type Node struct {
 	// began to use the current one.
 	WireGuard      WireGuard `json:",omitzero"`
 	WireGuardSince time.Time `json:",omitzero"`
+	// Conflicts is set if it has reported an address or a key that another node had.
+	Conflicts Conflicts `json:",omitzero"`
 	// Keys are the IDs of the public keys with which this node may renew an expired
 	// certificate: the one that it last proved to have, and the one last certified,
 	// whose certificate may have been lost in transit.

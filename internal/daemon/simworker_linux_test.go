@@ -70,7 +70,7 @@ func (n *simWorker) start() {
 		Log:    zap.NewNop(),
 	})
 	worker.Online(false)
-	h := session.Hello{Addr: simAddr(n.id), DataPath: "10.0.0.1", Features: api.Features()}
+	h := session.Hello{Addr: simAddr(n.id), DataPath: "10.0.0." + strings.TrimPrefix(n.id, "w"), Features: api.Features()}
 	var runs sync.WaitGroup
 	runs.Go(func() {
 		docker.WatchHealth(ctx, n.engine, zap.NewNop(), func(w docker.EngineStatus) {

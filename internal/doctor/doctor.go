@@ -87,6 +87,9 @@ func Diagnose(f Facts) []Finding {
 			}
 		}
 		out.nodes(m.Nodes, f.Now)
+		if m.Conflict != "" && len(m.Nodes) == 0 { // a manager has listed itself
+			out.conflict(f.Name, m.Conflict)
+		}
 		out.encryption(m.Encryption, f.Now)
 		out.drift(m.Drift)
 		out.ports(m.Ports)

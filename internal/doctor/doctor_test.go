@@ -130,6 +130,12 @@ func TestFindings(t *testing.T) {
 		"engine silent": {func(f *Facts) {
 			f.Member.Nodes[2].NoEngine, f.Member.Nodes[2].Message = true, "Docker engine does not answer"
 		}, CheckNodes, Warn, "n3: is given no tasks: Docker engine does not answer"},
+		"address of another node": {func(f *Facts) {
+			f.Member.Nodes[2].Conflict = "data path address 192.0.2.1 is that of node n1: give it another"
+		}, CheckNodes, Fail, "n3: its data path address 192.0.2.1 is that of node n1"},
+		"address of another node, on a worker": {func(f *Facts) {
+			f.Member.Nodes, f.Member.Conflict = nil, "data path address 192.0.2.1 is that of node n1: give it another"
+		}, CheckNodes, Fail, "give it another"},
 		"node left": {func(f *Facts) { f.Member.Nodes[2] = Node{Name: "n3", Down: true, Left: true} }, CheckNodes, Warn, `"shoal node rm n3"`},
 		"drained for nothing": {
 			func(f *Facts) { f.Member.Nodes[2].HoldsUp = []string{"web", "api"} }, CheckNodes, Warn,

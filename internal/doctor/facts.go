@@ -77,6 +77,7 @@ type Member struct {
 	Nodes       []Node      // all nodes of the cluster; empty on a worker
 	Session     bool        // the leader has a session with this node
 	Refused     string      // why this node does not follow the leader that it found
+	Conflict    string      // why the leader refuses an address or a key of this node
 	Replaced    bool        // this is a manager with an old state: the nodes follow others
 	Encryption  *Encryption // nil if this node has no encrypted network
 	Drift       Drift
@@ -172,6 +173,7 @@ type Node struct {
 	Removal   time.Time // when it is due for removal by its label; zero if it is not
 	Kept      string    // why it will not be removed then
 	Left      bool      // it left the cluster
+	Conflict  string    // why the leader refuses an address or a key of it
 	NoEngine  bool      // its engine does not answer
 	Message   string    // why it is down, or has no engine
 	Closed    string    // "drained" or "paused"; "" if it accepts tasks

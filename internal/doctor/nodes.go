@@ -78,6 +78,8 @@ func (f *findings) node(n Node, now time.Time) {
 		f.warn(CheckNodes, n.Name, "is neither Ready nor Down: the leader has not heard from it yet", "run this again in a moment")
 	case n.NoEngine:
 		f.warn(CheckNodes, n.Name, "is given no tasks: "+oneLine(n.Message), startEngine)
+	case n.Conflict != "":
+		f.conflict(n.Name, n.Conflict)
 	case len(n.HoldsUp) > 0:
 		f.warn(CheckNodes, n.Name, fmt.Sprintf("is %s, and could run tasks that wait for a node: of %s", n.Closed, strings.Join(n.HoldsUp, ", ")),
 			fmt.Sprintf(`"shoal node update --availability active %s", or see "shoal explain %s" for what keeps the others from it`, n.Name, n.HoldsUp[0]))
@@ -85,4 +87,10 @@ func (f *findings) node(n Node, now time.Time) {
 		f.warn(CheckNodes, n.Name, fmt.Sprintf("is drained, and %d of its tasks are not elsewhere yet", n.Staying),
 			fmt.Sprintf(`they may be about to move: run this again; "shoal node ps %s" lists them, and "shoal explain SERVICE" says what keeps other nodes from one`, n.Name))
 	}
+}
+
+// conflict reports that the leader refuses an address or a key of a node. Its message ends with the remedy.
+func (f *findings) conflict(name, message string) {
+	problem, todo, _ := strings.Cut(message, ": ")
+	f.fail(CheckNodes, name, "its "+problem+", so the other nodes are not told of it", todo)
 }

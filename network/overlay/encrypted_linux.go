@@ -72,7 +72,7 @@ func (t Tunnel) wireMTU() (int, error) {
 func (s State) wireConfig(mtu int) wireguard.Config {
 	c := wireguard.Config{Private: s.Keys.Private, Own: s.Keys.Own, Port: WirePort(s.Tunnel.Port), MTU: mtu}
 	for _, p := range s.Tunnel.Peers {
-		for _, k := range []wireguard.Key{p.Key, p.Next, p.Last} {
+		for _, k := range p.keys() {
 			if k != (wireguard.Key{}) {
 				c.Peers = append(c.Peers, wireguard.Peer{Key: k, Endpoint: netip.AddrPortFrom(p.Addr, WirePort(s.Tunnel.Port))})
 			}

@@ -125,6 +125,23 @@ func TestTwoRecordsOfANode(t *testing.T) {
 	}
 }
 
+// TestKeyOfARecordThatIsDown: a key leads to the node that is up, whichever address is larger.
+func TestKeyOfARecordThatIsDown(t *testing.T) {
+	for _, down := range []string{"peer0", "peer1"} {
+		state := closedState("192.0.2.2", "192.0.2.3")
+		var up netip.Addr
+		for id, p := range state.Peers {
+			if p.WireGuard, p.Down = (api.WireGuard{Key: wireguard.Key{5}.String()}), id == down; !p.Down {
+				up = p.DataPath
+			}
+			state.Peers[id] = p
+		}
+		if got := Compile(state).wireConfig(1440).Peers; len(got) != 1 || got[0].Endpoint.Addr() != up {
+			t.Errorf("%s is down: %+v, want only %s", down, got, up)
+		}
+	}
+}
+
 // TestKeysOfAChange: during a rotation, all keys are accepted, and packets are sent to the
 // used one.
 func TestKeysOfAChange(t *testing.T) {

@@ -87,6 +87,8 @@ type Peer struct {
 	Key, Next, Last wireguard.Key
 }
 
+func (p Peer) keys() [3]wireguard.Key { return [...]wireguard.Key{p.Key, p.Next, p.Last} }
+
 // identity returns the address that determines a tunnel's MAC, and with it mark and zone.
 func (p Peer) identity() netip.Addr   { return cmp.Or(p.Former, p.Addr) }
 func (t Tunnel) identity() netip.Addr { return cmp.Or(t.Former, t.Local) }
@@ -198,6 +200,7 @@ func compileTunnel(state *api.NodeState) Tunnel {
 		return Tunnel{}
 	}
 	records = oneForEachMAC(records)
+	dropReusedKeys(records)
 	ends := make(map[string]netip.Addr, len(records)) // by node ID
 	for _, r := range records {
 		ends[r.id] = r.Addr
@@ -267,6 +270,29 @@ func (r record) prefer(other record) int {
 		}
 	}
 	return cmp.Or(there, bytes.Compare(other.Key[:], r.Key[:]), r.Addr.Compare(other.Addr))
+}
+
+// dropReusedKeys takes the keys from a node that is down if one that is up has any of them, as when a host joined
+// again with another address. WireGuard leads a key to one address.
+func dropReusedKeys(records []record) {
+	down := map[wireguard.Key][]*record{}
+	for i, r := range records {
+		for _, k := range r.keys() {
+			if r.down && k != (wireguard.Key{}) {
+				down[k] = append(down[k], &records[i])
+			}
+		}
+	}
+	for _, r := range records {
+		if r.down {
+			continue
+		}
+		for _, k := range r.keys() {
+			for _, old := range down[k] {
+				old.Key, old.Next, old.Last = wireguard.Key{}, wireguard.Key{}, wireguard.Key{}
+			}
+		}
+	}
 }
 
 func compileDaemons(state *api.NodeState) (d Daemons) {

@@ -85,7 +85,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 	var parts sync.WaitGroup
 	parts.Go(func() { f.EngineDisk = n.engineDisk(ctx, state) })
 	if state != nil {
-		f.Names, f.Floating = nameClashes(state), n.held(state)
+		f.Names, f.Floating, f.Conflict = nameClashes(state), n.held(state), state.Node.Conflict()
 		parts.Go(func() { f.NoIPv6 = noIPv6(state) })
 		parts.Go(func() { f.Drift = n.drift(ctx, state) })
 		parts.Go(func() { f.Ports = n.heldPorts(ctx, state) })
@@ -178,7 +178,7 @@ func nodeFacts(v *store.View) []doctor.Node {
 		d := doctor.Node{
 			Name: name, Manager: n.Role == swarm.NodeRoleManager,
 			Ready: n.Status.State == swarm.NodeStateReady, Down: n.Status.State == swarm.NodeStateDown, DownSince: n.DownSince,
-			Left: n.Status.Message == control.NodeLeft, NoEngine: n.NoEngine, Message: n.Status.Message, HoldsUp: held[n.ID],
+			Left: n.Status.Message == control.NodeLeft, NoEngine: n.NoEngine, Message: n.Status.Message, Conflict: n.Conflict(), HoldsUp: held[n.ID],
 		}
 		if due := clusterapi.RemovalTime(n); d.Down && !due.IsZero() {
 			d.Removal, d.Kept = due, clusterapi.WhyKept(v, n)
