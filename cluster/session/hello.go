@@ -33,7 +33,8 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		if !ok {
 			return fmt.Errorf("node %s is not a member of this cluster", nodeID)
 		}
-		if since := time.Since(n.DownSince); n.Status.Message == api.NodeLeft && since >= 0 && since < leavingTime {
+		// Not DownSince: a node without an engine is DOWN before it leaves.
+		if since := time.Since(n.UpdatedAt); n.Status.Message == api.NodeLeft && since >= 0 && since < leavingTime {
 			return errors.New("it is leaving the swarm")
 		}
 		next := api.Clone(n)

@@ -26,3 +26,21 @@ func TestHelloWhileLeaving(t *testing.T) {
 		}
 	})
 }
+
+// TestHelloWhileLeavingWithoutEngine: that also holds for a node that was DOWN long before it left.
+func TestHelloWhileLeavingWithoutEngine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, h := watch(t, 2), &Hello{EngineError: "no engine"}
+		if err := w.hello(t.Context(), "w1", usual, h); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(leavingTime)
+		w.change("w1", func(n *api.Node) {
+			n.SetStatus(swarm.NodeStatus{State: swarm.NodeStateDown, Message: api.NodeLeft}, time.Now())
+		})
+		err := w.hello(t.Context(), "w1", usual, h)
+		if n, _ := w.store.Node("w1"); err == nil || n.Status.Message != api.NodeLeft {
+			t.Errorf("the node has status %+v (%v)", n.Status, err)
+		}
+	})
+}
