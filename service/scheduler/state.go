@@ -19,7 +19,7 @@ import (
 type State struct {
 	nodes map[string]*node
 	order *btree.BTreeG[rank] // all nodes, the least busy first
-	loads map[string]load     // by task ID
+	loads map[string]*load    // by task ID
 	// services has the nodes with wanted tasks, by service and node ID.
 	services map[string]map[string]*node
 	needs    map[string]*need // what most tasks of a service use, by its ID
@@ -33,9 +33,11 @@ type node struct {
 	generic      generic        // used by tasks
 	ports        map[Port]int   // used by tasks
 	services     map[string]int // wanted tasks, by service
+	latest       *load          // that a task got, see load
 }
 
-// load is what one task contributes to its node. There may be a million.
+// load is what one task contributes to its node. There may be a million, so those that
+// come to a node one after the other share it if it is equal. It never changes.
 type load struct {
 	node   *node
 	need   *need
@@ -85,7 +87,7 @@ func New() *State {
 	return &State{
 		nodes: map[string]*node{},
 		order: btree.NewBTreeGOptions(func(a, b rank) bool { return a.compare(b) < 0 }, btree.Options{NoLocks: true}),
-		loads: map[string]load{},
+		loads: map[string]*load{},
 
 		services: map[string]map[string]*node{},
 		needs:    map[string]*need{},
@@ -175,12 +177,16 @@ func (s *State) set(taskID string, l load) {
 	if old, ok := s.loads[taskID]; ok {
 		s.shift(old, -1)
 	}
-	s.shift(l, 1)
-	s.loads[taskID] = l
+	n := l.node
+	if n.latest == nil || *n.latest != l {
+		n.latest = new(l)
+	}
+	s.shift(n.latest, 1)
+	s.loads[taskID] = n.latest
 }
 
 // shift adds a load to its node, or subtracts it, and updates the order.
-func (s *State) shift(l load, sign int) {
+func (s *State) shift(l *load, sign int) {
 	n := l.node
 	s.order.Delete(n.rank())
 	n.add(l, sign)
@@ -200,7 +206,7 @@ func (s *State) shift(l load, sign int) {
 	}
 }
 
-func (n *node) add(l load, sign int) {
+func (n *node) add(l *load, sign int) {
 	n.tasks += sign
 	n.cpus += int64(sign) * l.need.cpus
 	n.memory += int64(sign) * l.need.memory
