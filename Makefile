@@ -99,7 +99,8 @@ PORTS     ?= yes
 PROFILE   ?=
 
 bench-scale: ## measure what changes cost the leader of a large cluster (NODES=400 PER=10 SCENARIOS=join,place,one PORTS=no PROFILE=directory)
-	SHOAL_SCALE_NODES=$(NODES) SHOAL_SCALE_PER=$(PER) SHOAL_SCALE_SCENARIOS=$(SCENARIOS) SHOAL_SCALE_PORTS=$(PORTS) SHOAL_SCALE_PROFILE=$(PROFILE) SHOAL_SCALE_SVG=$(CURDIR)/docs/scale.svg \
+	@$(if $(PROFILE),mkdir -p '$(PROFILE)')
+	SHOAL_SCALE_NODES=$(NODES) SHOAL_SCALE_PER=$(PER) SHOAL_SCALE_SCENARIOS=$(SCENARIOS) SHOAL_SCALE_PORTS=$(PORTS) SHOAL_SCALE_PROFILE=$(abspath $(PROFILE)) SHOAL_SCALE_SVG=$(CURDIR)/docs/scale.svg \
 		$(GO) test -count=1 -v -timeout 170m -run 'TestScale$$' ./internal/daemon
 
 bench-growth: ## measure whether requests, plans and logs cost more per item the more there are
