@@ -98,6 +98,8 @@ func unfit(n *api.Node, u api.Underlay) string {
 		return "its shoal is too old: upgrade it"
 	case n.Networkless != "":
 		return n.Networkless
+	case n.Conflicts.SharesAddress: // its former address would go on identifying its tunnel
+		return fmt.Sprintf("its data path address %s is that of another node: have it leave the swarm, and join again afterwards", n.DataPath)
 	case !dataPath.Is4():
 		return fmt.Sprintf("its data path address %s is not IPv4, as those inside are: have it leave the swarm, and join again afterwards", n.DataPath)
 	case at.Port() == u.Port:

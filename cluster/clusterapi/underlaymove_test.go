@@ -69,6 +69,7 @@ func TestAClusterThatCannotMove(t *testing.T) {
 		"node b cannot move to a WireGuard network: it is not ready": func(n *api.Node, _ *api.Underlay) { n.Status.State = swarm.NodeStateDown },
 		"its shoal is too old":    func(n *api.Node, _ *api.Underlay) { n.Features = nil },
 		"no nftables":             func(n *api.Node, _ *api.Underlay) { n.Networkless = "no nftables" },
+		"is that of another node": func(n *api.Node, _ *api.Underlay) { n.Conflicts.SharesAddress = true },
 		"fd00::1 is not IPv4":     func(n *api.Node, _ *api.Underlay) { n.DataPath = "fd00::1" },
 		"it listens on port 2378": func(n *api.Node, _ *api.Underlay) { n.Addr = "192.168.1.12:2378" },
 		"it uses 198.19.0.0/24 (tun0), which": func(n *api.Node, _ *api.Underlay) {

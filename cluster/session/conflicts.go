@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 
 // Peers know a node's tunnels by identifiers: its data path addresses and its WireGuard keys. If two nodes had
 // the same, peers would send the packets of one to the other, or drop its key. So of the nodes that are up, the
-// one that reported an identifier first has it, and the others go without.
+// one that reported an identifier first has it.
 
 // addressIdentifier returns none for an address at which no tunnel ends.
 func addressIdentifier(a netip.Addr) []string {
@@ -118,10 +119,10 @@ func setTunnels(n *api.Node, reported api.Tunnels, others func(id string) []*api
 	second := refuse(addressIdentifier(reported.Second.DataPath), ownAddress)
 	key := refuse(keyIdentifiers(reported.WireGuard), "restart the host of this node, which gives it a new key")
 
-	// The node does not keep its former address: two nodes that swap theirs would wait for each other.
 	t := reported
-	if address != "" {
-		t.DataPath, t.Networkless = "", cmp.Or(t.Networkless, address)
+	n.Conflicts.SharesAddress = address != "" && !n.Underlay.Addr.IsValid()
+	if address != "" && n.Underlay.Addr.IsValid() {
+		t.DataPath = "" // peers need its keys for its session
 	}
 	if second != "" {
 		t.Second.DataPath = netip.Addr{}
@@ -137,10 +138,24 @@ func setTunnels(n *api.Node, reported api.Tunnels, others func(id string) []*api
 	if conflict = cmp.Or(address, second, key); conflict != "" {
 		n.Conflicts.Reported = reported
 	}
-	n.DataPath, n.Second, n.Networkless = t.DataPath, t.Second, t.Networkless
+	n.DataPath, n.Second = t.DataPath, t.Second
 	n.SetWireGuard(t.WireGuard, now)
 	if n.Status.State == swarm.NodeStateReady && !n.NoEngine {
 		n.Status.Message = conflict
 	}
 	return conflict
+}
+
+// decideAgain returns a READY node after setTunnels with its last report; nil if that changes nothing. Other
+// nodes keep what they have: peers prefer a node that is up.
+func decideAgain(n *api.Node, others func(id string) []*api.Node, now time.Time) (next *api.Node, conflict string) {
+	if n == nil || n.Status.State != swarm.NodeStateReady {
+		return nil, ""
+	}
+	next = new(*n) // setTunnels writes into no map or slice
+	conflict = setTunnels(next, cmp.Or(n.Conflicts.Reported, n.Tunnels()), others, now)
+	if reflect.DeepEqual(n, next) {
+		return nil, ""
+	}
+	return next, conflict
 }

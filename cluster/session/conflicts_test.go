@@ -1,6 +1,8 @@
 package session
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -11,6 +13,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"go.uber.org/zap"
+
+	"shoal/cluster/store"
 	"shoal/internal/api"
 )
 
@@ -23,11 +28,22 @@ func (w *ward) says(id string, t api.Tunnels) {
 	synctest.Wait()
 }
 
+// peer returns what other nodes are told of a node.
+func (w *ward) peer(id string) api.Peer {
+	w.t.Helper()
+	n, _ := w.store.Node(id)
+	var f leaderFrame
+	if err := json.Unmarshal(peerItem(n).data, &f); err != nil {
+		w.t.Fatal(err)
+	}
+	return *f.Peer
+}
+
 // has checks that a node's peers are told exactly what it reported.
 func (w *ward) has(id string, want api.Tunnels) {
 	w.t.Helper()
 	synctest.Wait()
-	if n, _ := w.store.Node(id); n.Tunnels() != want || n.Status.Message != "" || n.Conflicts.Reported != (api.Tunnels{}) {
+	if n, _ := w.store.Node(id); n.Tunnels() != want || w.peer(id).WireGuard != want.WireGuard || n.Status.Message != "" || n.Conflicts.Reported != (api.Tunnels{}) {
 		w.t.Errorf("%s has %+v (%q, %+v), want %+v", id, n.Tunnels(), n.Status.Message, n.Conflicts, want)
 	}
 }
@@ -38,7 +54,11 @@ func (w *ward) waitsFor(id, holder string) {
 	synctest.Wait()
 	n, _ := w.store.Node(id)
 	o, _ := w.store.Node(holder)
-	for _, own := range identifiersIn(n.Tunnels()) {
+	told := n.Tunnels()
+	if told.WireGuard = w.peer(id).WireGuard; n.Conflicts.SharesAddress && len(told.WireGuard.All()) == 0 {
+		told.DataPath = "" // without keys, peers prefer the holder at that address
+	}
+	for _, own := range identifiersIn(told) {
 		for _, other := range identifiersIn(o.Tunnels()) {
 			if own == other {
 				w.t.Errorf("%s and %s both have %s", id, holder, own)
@@ -48,7 +68,7 @@ func (w *ward) waitsFor(id, holder string) {
 	if !strings.Contains(n.Conflict(), "is that of node "+holder) {
 		w.t.Errorf("%s has status %+v, want a conflict with %s", id, n.Status, holder)
 	}
-	if (n.DataPath == "") != (n.Networkless != "") || n.WireGuard.Key == "" && n.Conflicts.Reported.WireGuard.Key != "" && n.WireGuard.Error == "" {
+	if n.WireGuard.Key == "" && n.Conflicts.Reported.WireGuard.Key != "" && n.WireGuard.Error == "" {
 		w.t.Errorf("%s does not say which tasks it cannot run: %+v", id, n.Tunnels())
 	}
 }
@@ -62,6 +82,7 @@ func TestIdentifierOfAnotherNode(t *testing.T) {
 	keyed := func(w api.WireGuard) api.Tunnels { return api.Tunnels{DataPath: "192.0.2.2", WireGuard: w} }
 	for name, same := range map[string]api.Tunnels{
 		"address":             at("192.0.2.1"),
+		"address, own key":    {DataPath: "192.0.2.1", WireGuard: api.WireGuard{Key: "own"}},
 		"mapped address":      at("::ffff:192.0.2.1"),
 		"second address":      {DataPath: "192.0.2.2", Second: six},
 		"second as the first": at("2001:DB8:0::1"),
@@ -199,22 +220,68 @@ func TestKeysRotate(t *testing.T) {
 	})
 }
 
-// TestManyJoinAgain: old entries that look like a partition do not keep their machines waiting. Other nodes stay READY.
-func TestManyJoinAgain(t *testing.T) {
+// TestSitesWithOnePrivateAddress: workers behind different NATs run all tasks, and a partition moves none of them.
+func TestSitesWithOnePrivateAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := watch(t, 4)
+		w, workers := watch(t, 4), []string{"w1", "w2", "w3", "w4"}
 		w.beating("m0", 0)
-		addr := func(i int) api.Tunnels { return at(fmt.Sprint("192.0.2.", i+1)) }
-		for i := range 4 {
-			w.says(fmt.Sprint("w", i+1), addr(i))
+		for _, id := range workers {
+			w.says(id, api.Tunnels{DataPath: "192.168.1.10", WireGuard: api.WireGuard{Key: id}})
 		}
-		w.put("new", swarm.NodeStateUnknown)
-		w.says("new", addr(0))
-		w.beating("new", 0)
 		time.Sleep(2 * MaxMissedPeriods * defaultHeartbeat)
-		w.has("new", addr(0))
-		if n, _ := w.store.Node("w2"); n.Status.State != swarm.NodeStateReady {
-			t.Errorf("w2 is %s", n.Status.State)
+		for _, id := range workers {
+			n, _ := w.store.Node(id)
+			if n.Status.State != swarm.NodeStateReady {
+				t.Errorf("%s is %s", id, n.Status.State)
+			}
+			if n.DataPath == "" || n.Networkless != "" || !n.WireGuard.Works() {
+				t.Errorf("%s cannot run all tasks: %+v, %q", id, n.Tunnels(), n.Networkless)
+			}
+			if p := w.peer(id); p.WireGuard.Works() != (id == "w1") {
+				t.Errorf("peers have %+v of %s", p.WireGuard, id)
+			}
 		}
 	})
+}
+
+// TestConflictIsWrittenOnce: a refused report that is repeated writes and logs nothing.
+func TestConflictIsWrittenOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, same := watch(t, 2), api.Tunnels{DataPath: "192.0.2.1", WireGuard: api.WireGuard{Key: "a"}}
+		w.says("w1", same)
+		w.says("w2", same)
+		index, lines := w.store.View().Index, w.logs.Len()
+		time.Sleep(time.Second)
+		w.says("w2", same)
+		w.says("w1", same)
+		if now := w.store.View().Index; now != index || w.logs.Len() != lines {
+			t.Errorf("%d more writes, and the log has %v", now-index, w.logs.All()[lines:])
+		}
+	})
+}
+
+// TestAllReportOneAddress: the cost of a node's change grows with the number of nodes, not with its square.
+func TestAllReportOneAddress(t *testing.T) {
+	cost := func(nodes int) float64 {
+		s := store.New()
+		if err := s.Update(t.Context(), func(tx *store.Tx) (err error) {
+			for i := range nodes {
+				err = errors.Join(err, tx.Put(&api.Node{Meta: api.Meta{ID: fmt.Sprint("w", i)}, DataPath: "192.0.2.1", Status: swarm.NodeStatus{State: swarm.NodeStateReady}}))
+			}
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		r := newConflictResolver(s, zap.NewNop())
+		return testing.AllocsPerRun(1, func() { // its first run resolves the conflicts, and is not counted
+			for _, id := range r.outdated(r.affected([]store.Dirty{{ID: "w1"}})) {
+				if err := r.resolve(t.Context(), id); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+	if few, many := cost(50), cost(200); many > 6*few {
+		t.Errorf("%.0f allocations with 50 nodes, %.0f with 200", few, many)
+	}
 }

@@ -113,14 +113,13 @@ func (p *heartbeatMonitor) run(ctx context.Context) error {
 				return err
 			}
 		}
-		for _, id := range now.overdue {
-			if now.hold && !p.conflicts.isReplaced(id) {
-				continue
+		if !now.hold {
+			for _, id := range now.overdue {
+				if err := p.down(ctx, id); err != nil {
+					return err
+				}
+				now.next = 0 // writing took time: check the others at once
 			}
-			if err := p.down(ctx, id); err != nil {
-				return err
-			}
-			now.next = 0 // writing took time: check the others at once
 		}
 		// Set both together: the time spent above must not count as a delay.
 		due = time.Now().Add(now.next)

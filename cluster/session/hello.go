@@ -44,9 +44,9 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		next.Description.TLSInfo = h.Description.TLSInfo // valid even if the rest is empty because the engine is gone
 		next.SetStatus(status, time.Now())
 		next.NoEngine = status.Message != ""
-		next.Addr, next.Ranges, next.Features = h.Addr, h.Ranges, h.Features
+		next.Addr, next.Networkless, next.Ranges, next.Features = h.Addr, h.Networkless, h.Ranges, h.Features
 		next.HostAddrs, next.HeldAddrs = h.HostAddrs, h.HeldAddrs
-		reported := api.Tunnels{DataPath: h.DataPath, Second: h.Second, WireGuard: h.WireGuard, Networkless: h.Networkless}
+		reported := api.Tunnels{DataPath: h.DataPath, Second: h.Second, WireGuard: h.WireGuard}
 		conflict = setTunnels(next, reported, p.conflicts.others(&tx.View, nodeID), time.Now())
 		if c := tx.Cluster(); c != nil && n.Underlay.Addr.IsValid() {
 			next.Underlay.Endpoints = c.Underlay.UsableEndpoints(h.Endpoints)

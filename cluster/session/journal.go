@@ -134,6 +134,9 @@ func peerItem(n *api.Node) *item {
 	p := api.Peer{NodeID: n.ID, Hostname: n.Description.Hostname, Addr: n.Addr, Manager: n.Role == swarm.NodeRoleManager, Down: n.Status.State == swarm.NodeStateDown}
 	p.DataPath, _ = netip.ParseAddr(n.DataPath) // a node that has not reported it has no tunnel yet
 	p.Second, p.WireGuard, p.Networkless = n.Second, n.WireGuard, n.Networkless != ""
+	if n.Conflicts.SharesAddress {
+		p.WireGuard = api.WireGuard{Error: api.SharedAddress}
+	}
 	p.Underlay, p.Relay, p.Metered = n.Underlay, n.Spec.Labels[api.RelayLabel] == "true", isMetered(n)
 	return &item{to: audience{everywhere: true, except: n.ID}, data: encode(leaderFrame{Peer: &p})}
 }

@@ -1,16 +1,13 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"shoal/cluster/store"
@@ -42,6 +39,9 @@ func (r *conflictResolver) index(nodeID string) {
 	defer r.mu.Unlock()
 	n, _ := r.store.Node(nodeID) // under the lock, or an older state could replace a newer one
 	ids := identifiers(n)
+	if slices.Equal(ids, r.ofNode[nodeID]) {
+		return
+	}
 	for _, id := range r.ofNode[nodeID] {
 		if r.nodes[id] = slices.DeleteFunc(r.nodes[id], func(o string) bool { return o == nodeID }); len(r.nodes[id]) == 0 {
 			delete(r.nodes, id)
@@ -73,16 +73,6 @@ func (r *conflictResolver) others(v *store.View, nodeID string) func(id string) 
 	}
 }
 
-// isReplaced reports whether a READY node waits for the data path address of a silent one. That explains the
-// silence better than a partition does.
-func (r *conflictResolver) isReplaced(nodeID string) bool {
-	v := r.store.View()
-	n, ok := v.Nodes.Get(nodeID)
-	return ok && slices.ContainsFunc(firstIdentifier(n.Tunnels()), func(id string) bool {
-		return slices.ContainsFunc(r.others(v, nodeID)(id), func(o *api.Node) bool { return o.Status.State == swarm.NodeStateReady })
-	})
-}
-
 // run gives a node what it waits for when the holder gives that up, is DOWN or was removed, and takes it away
 // when the holder is back. That also decides between two nodes whose Hellos were written at the same time.
 func (r *conflictResolver) run(ctx context.Context) error {
@@ -100,7 +90,7 @@ func (r *conflictResolver) run(ctx context.Context) error {
 				dirty = append(dirty, store.Dirty{ID: n.ID})
 			}
 		}
-		for _, nodeID := range r.affected(dirty) {
+		for _, nodeID := range r.outdated(r.affected(dirty)) {
 			if err := r.resolve(ctx, nodeID); err != nil {
 				return err
 			}
@@ -136,20 +126,32 @@ func (r *conflictResolver) affected(dirty []store.Dirty) []string {
 	return slices.Sorted(maps.Keys(nodes))
 }
 
-// resolve decides again on what a READY node reported last. Others keep what they have: peers prefer a node that is up.
+// outdated returns the nodes that resolve would change. It looks for each holder once: all nodes of a cluster
+// may report one address.
+func (r *conflictResolver) outdated(nodeIDs []string) []string {
+	v, holders := r.store.View(), map[string][]*api.Node{}
+	return slices.DeleteFunc(nodeIDs, func(nodeID string) bool {
+		n, _ := v.Nodes.Get(nodeID)
+		next, _ := decideAgain(n, func(id string) []*api.Node {
+			if holders[id] == nil {
+				holders[id] = []*api.Node{holder(id, n, r.others(v, nodeID)(id))}
+			}
+			return holders[id]
+		}, time.Now())
+		return next == nil
+	})
+}
+
+// resolve stores the result of decideAgain.
 func (r *conflictResolver) resolve(ctx context.Context, nodeID string) error {
 	changed, conflict := false, ""
 	err := r.store.Update(ctx, func(tx *store.Tx) error {
-		n, ok := tx.Nodes.Get(nodeID)
-		if changed = ok && n.Status.State == swarm.NodeStateReady; !changed {
+		n, _ := tx.Nodes.Get(nodeID)
+		n, conflict = decideAgain(n, r.others(&tx.View, nodeID), time.Now())
+		if changed = n != nil; !changed {
 			return nil
 		}
-		next := api.Clone(n)
-		conflict = setTunnels(next, cmp.Or(n.Conflicts.Reported, n.Tunnels()), r.others(&tx.View, nodeID), time.Now())
-		if changed = !reflect.DeepEqual(n, next); !changed {
-			return nil
-		}
-		return tx.Put(next)
+		return tx.Put(n)
 	})
 	switch {
 	case err != nil:
@@ -163,5 +165,5 @@ func (r *conflictResolver) resolve(ctx context.Context, nodeID string) error {
 }
 
 func (r *conflictResolver) logConflict(nodeID, conflict string) {
-	r.log.Warn("node reports an address or key of another node; peers are not told of it", zap.String("node", nodeID), zap.String("conflict", conflict))
+	r.log.Warn("node reports an address or key of another node", zap.String("node", nodeID), zap.String("conflict", conflict))
 }

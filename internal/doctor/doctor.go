@@ -80,7 +80,7 @@ func Diagnose(f Facts) []Finding {
 		out.engineDisk(m.EngineDisk)
 		out.certificate(m.Certificate, f.Now)
 		if !out.removed(f.Name, m.Peers) {
-			out.reach(f.Name, out.paths(f.Name, m.Underlay, m.Peers))
+			out.reach(f.Name, m.Conflict != "", out.paths(f.Name, m.Underlay, m.Peers))
 			out.clocks(m.Peers)
 			if !m.Underlay.isCutOff() { // the managers may be well, and must not be replaced
 				out.raft(m)
@@ -90,7 +90,9 @@ func Diagnose(f Facts) []Finding {
 		if m.Conflict != "" && len(m.Nodes) == 0 { // a manager has listed itself
 			out.conflict(f.Name, m.Conflict)
 		}
-		out.encryption(m.Encryption, f.Now)
+		if m.Conflict == "" { // otherwise peers may not have its key
+			out.encryption(m.Encryption, f.Now)
+		}
 		out.drift(m.Drift)
 		out.ports(m.Ports)
 		out.addresses(m.Addresses)

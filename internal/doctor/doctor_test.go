@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -296,5 +297,25 @@ func noLeader(f *Facts) {
 	f.Member.Raft.Leader = ""
 	for i := range f.Member.Peers {
 		f.Member.Peers[i].Leader = ""
+	}
+}
+
+// TestConflictIsNoFirewallProblem: probes and handshakes that went to another host prove nothing about ports.
+func TestConflictIsNoFirewallProblem(t *testing.T) {
+	const message = "data path address 10.0.0.3 is that of node n3: give it another"
+	for name, spoil := range map[string]func(*Member){
+		"own": func(m *Member) {
+			m.Conflict, m.Nodes[0].Conflict = message, message
+			m.Peers[0].Inbound.Tun, m.Peers[1].Inbound.Tun = silent, Probe{}
+			m.Encryption = &Encryption{Others: []Encrypted{{Name: "n2", Unsaid: true}}}
+		},
+		"a peer's": func(m *Member) { m.Peers[0].Conflict, m.Peers[0].Outbound.Tun = true, silent },
+	} {
+		facts := healthy()
+		spoil(facts.Member)
+		got := slices.DeleteFunc(Diagnose(facts), func(f Finding) bool { return f.Level == OK })
+		if len(got) != 1 || !strings.Contains(got[0].Text, " of node n3") && !strings.Contains(got[0].Text, "of another node") {
+			t.Errorf("%s: %+v, want only the conflict", name, got)
+		}
 	}
 }

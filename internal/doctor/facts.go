@@ -115,6 +115,7 @@ type Peer struct {
 	WirePort uint16 // of WireGuard; 0 if it is not checked
 	Manager  bool
 	Apart    bool   // it has no IP version in common with this node; nothing else was checked
+	Conflict bool   // the leader refuses an address or a key of it
 	Gossip   string // state according to gossip: alive, daemon down, gone, or unknown
 
 	Outbound Direction // from this node to the peer

@@ -73,7 +73,7 @@ func (f *findings) wasRemoved(self, by string) {
 		`run "shoal swarm leave" here; to come back, the node joins again with a token ("shoal swarm join-token" on a manager)`)
 }
 
-func (f *findings) reach(self string, peers []Peer) {
+func (f *findings) reach(self string, conflict bool, peers []Peer) {
 	gone := func(p Peer) bool { return p.Outbound.TCP.Error != "" && p.Gossip == "gone" }
 	if len(peers) > 1 && !slices.ContainsFunc(peers, func(p Peer) bool { return !gone(p) }) {
 		f.fail(CheckReach, self, fmt.Sprintf("reaches none of the other %d nodes, which hardly all went at once", len(peers)),
@@ -81,15 +81,15 @@ func (f *findings) reach(self string, peers []Peer) {
 		return
 	}
 	for _, p := range peers {
-		f.peer(self, p)
+		f.peer(self, conflict, p)
 	}
 }
 
 // anotherNode is part of the error when the node at an address is not the expected one.
 const anotherNode = "peer is node "
 
-// peer evaluates every port in both directions.
-func (f *findings) peer(self string, p Peer) {
+// peer evaluates every port in both directions. conflict is set if the leader refuses an address or a key of this node.
+func (f *findings) peer(self string, conflict bool, p Peer) {
 	if p.Apart {
 		four, six := p.Name(), self
 		if strings.HasPrefix(p.DataPath, "[") {
@@ -127,6 +127,13 @@ func (f *findings) peer(self string, p Peer) {
 	f.probe(back, "TCP port", p.Inbound.TCP, open(fmt.Sprintf("let TCP from %s in on this host: its firewall, and security groups in between", p.Name())))
 	f.probe(there, "UDP "+p.Addr+" (gossip)", p.Outbound.UDP, open(fmt.Sprintf("let UDP %s in on %s, and out here", port(p.Addr), p.Name())))
 	f.probe(back, "UDP port of gossip", p.Inbound.UDP, open(fmt.Sprintf("let UDP from %s in on this host", p.Name())))
+	switch { // probes of the tunnels may have gone to the wrong host
+	case conflict: // which has a finding of its own
+		return
+	case p.Conflict:
+		f.warn(CheckReach, p.Name(), "reports an address or a key of another node, so its tunnels were not checked", `run "shoal doctor" there`)
+		return
+	}
 	f.probe(there, "UDP "+p.DataPath+" (tunnel)", p.Outbound.Tun, open(fmt.Sprintf("let UDP %s in on %s, and out here: tasks of the two nodes cannot reach each other", port(p.DataPath), p.Name())))
 	f.probe(back, "UDP port of the tunnel", p.Inbound.Tun, open(fmt.Sprintf("let UDP %s from %s in on this host: tasks of the two nodes cannot reach each other", port(p.DataPath), p.Name())))
 	wire := fmt.Sprintf("UDP port %d (WireGuard)", p.WirePort)

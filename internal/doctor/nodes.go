@@ -92,5 +92,5 @@ func (f *findings) node(n Node, now time.Time) {
 // conflict reports that the leader refuses an address or a key of a node. Its message ends with the remedy.
 func (f *findings) conflict(name, message string) {
 	problem, todo, _ := strings.Cut(message, ": ")
-	f.fail(CheckNodes, name, "its "+problem+", so the other nodes are not told of it", todo)
+	f.fail(CheckNodes, name, "its "+problem+", so other nodes may not reach its tasks", todo)
 }

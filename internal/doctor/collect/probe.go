@@ -66,6 +66,8 @@ type probeReply struct {
 	Wire     bool   // a probe arrived at WireGuard's port
 	Back     string // why it could not connect to the asking node; "" if it could
 
+	Conflict bool `json:",omitempty"` // the leader refuses an address or a key of it
+
 	Leader  string // ID of the leader, if known; only from managers
 	Applied uint64
 	Session bool // it leads, and has a session with the asking node
@@ -127,6 +129,9 @@ func (e *Prober) Answer(r *http.Request) (any, error) {
 		})
 	}
 	dial.Wait()
+	if s := e.node.State(); s != nil {
+		out.Conflict = s.Node.Conflict() != ""
+	}
 	if e.node.Store != nil {
 		st := e.node.Cluster.Raft.Stats()
 		out.Leader, out.Applied, out.Session = st.LeaderID, st.AppliedIndex, e.node.Session(nodeID)
@@ -254,7 +259,7 @@ func (n *Node) examine(ctx context.Context, probes *netkit.Probes, p api.Peer, t
 	out.Inbound.TCP = doctor.Probe{Tried: true, Error: e.Back}
 	out.Skew = rtt.skew(e)
 	out.Within = max(time.Microsecond, (rtt.took-e.Answered.Sub(e.Received))/2)
-	out.Leader, out.Applied, out.Session = e.Leader, e.Applied, e.Session
+	out.Leader, out.Applied, out.Session, out.Conflict = e.Leader, e.Applied, e.Session, e.Conflict
 	if probes == nil || !e.Listened {
 		return out
 	}
