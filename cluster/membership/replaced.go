@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -193,7 +194,7 @@ func (m *Manager) compareInAndOutside(ctx context.Context, n *api.Node, own epoc
 		}
 		inside <- err
 	}()
-	if m.postEpoch(ctx, n.ID, n.OuterAddr(), outside) != nil {
+	if !slices.ContainsFunc(n.OuterAddrs(), func(at netip.AddrPort) bool { return m.postEpoch(ctx, n.ID, at.String(), outside) == nil }) {
 		return <-inside
 	}
 	if len(outside.Endpoints) == 0 {

@@ -17,19 +17,31 @@ func Reach(s *store.Store, state func() *api.NodeState, managers *Managers) clus
 		if !own.Avoids(addr) {
 			return addr
 		}
-		var known netip.AddrPort
+		last := state()
+		var other api.NodeAddrs
 		if n, ok := nodeIn(s, nodeID); ok {
-			known = own.PortOf(n.Addrs())
-		} else if p, ok := peerIn(state(), nodeID); ok {
-			known = own.PortOf(p.Addrs())
+			other = n.Addrs()
+		} else if p, ok := peerIn(last, nodeID); ok {
+			other = p.Addrs()
 		} else if at, ok := managers.Addr(nodeID); ok {
-			known, _ = netip.ParseAddrPort(at)
+			other.Addr, _ = netip.ParseAddrPort(at)
 		}
-		if !known.IsValid() || own.Avoids(known) {
+		// A node at a new address, such as a restored manager, may have none of the known ones any more.
+		moved := addr != other.Addr && addr != other.Second.Addr
+		known := own.PortOf(other)
+		if !known.IsValid() || own.Avoids(known) || moved && hasVersion(last, addr) {
 			return addr
 		}
 		return known
 	}
+}
+
+// hasVersion reports whether the node of a state has reported an address of the same IP version as addr.
+func hasVersion(s *api.NodeState, addr netip.AddrPort) (has bool) {
+	if s != nil {
+		_, has = s.Node.Addrs().PortIn(addr.Addr())
+	}
+	return has
 }
 
 func nodeIn(s *store.Store, nodeID string) (*api.Node, bool) {

@@ -28,3 +28,22 @@ func TestReach(t *testing.T) {
 		t.Errorf("by the saved list: %s", got)
 	}
 }
+
+// TestReachRestored: a worker with both versions follows a manager that was restored on a host with IPv6 alone.
+func TestReachRestored(t *testing.T) {
+	four, six := netip.MustParseAddrPort("192.0.2.1:2377"), netip.MustParseAddrPort("[fd00::1]:2377")
+	restored := netip.MustParseAddrPort("[fd00::9]:2377")
+	self := &api.Node{Addr: "192.0.2.2:2377", DataPath: "192.0.2.2"}
+	state := &api.NodeState{Node: self, Peers: map[string]api.Peer{"m": {Addr: four.String(), Manager: true, Second: api.Second{Addr: six}}}}
+	reach := Reach(nil, func() *api.NodeState { return state }, NewManagers(nil).For(self.Addrs()))
+	if got := reach("m", restored); got != four {
+		t.Errorf("from a node without IPv6: %s", got)
+	}
+	self.Second.Addr = netip.MustParseAddrPort("[fd00::2]:2377")
+	if got := reach("m", restored); got != restored {
+		t.Errorf("at a new address: %s", got)
+	}
+	if got := reach("m", six); got != four {
+		t.Errorf("at a known address: %s", got)
+	}
+}

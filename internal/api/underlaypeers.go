@@ -73,6 +73,17 @@ func (n *Node) OuterAddr() string {
 	return n.Underlay.Endpoints[0].String()
 }
 
+// OuterAddrs returns the node's best outer address of each IP version, the better one first: a machine may
+// have only the other version. There are none without a WireGuard network.
+func (n *Node) OuterAddrs() (best []netip.AddrPort) {
+	for _, e := range n.Underlay.Endpoints {
+		if len(best) == 0 || len(best) == 1 && e.Addr().Is4() != best[0].Addr().Is4() {
+			best = append(best, e)
+		}
+	}
+	return best
+}
+
 // InitRequest is Docker's request, with what only shoal has.
 type InitRequest struct {
 	swarm.InitRequest

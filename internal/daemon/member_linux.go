@@ -182,7 +182,10 @@ func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState,
 	if plan.Role() == swarm.NodeRoleManager {
 		p.store = store.New()
 	}
-	reach := rpc.Reach(p.store, state, p.managers)
+	var reach cluster.Reach
+	if !id.Underlay.On() { // there, it would replace a node's outer IPv6 address by the one inside
+		reach = rpc.Reach(p.store, state, p.managers)
+	}
 	advertise, _ := netip.ParseAddrPort(id.AdvertiseAddr) // validated when it was loaded
 	p.hosts = gossip.New(gossip.Config{
 		NodeID: id.NodeID, ClusterID: id.ClusterID, KeyFile: gossip.KeyFile{DataDir: dataDir, Key: plan.KeyStore.DataKey()},
