@@ -252,5 +252,5 @@ func showRestored(ctx context.Context, cli *command.CLI, h backup.Header) error 
 	if err := p.Flush(cli.Out); err != nil {
 		return err
 	}
-	return printJoinCommand(ctx, cli, h.Manager.NodeID, true, false)
+	return printJoinCommand(ctx, cli, h.Manager.NodeID, "worker")
 }

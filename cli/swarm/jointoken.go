@@ -93,33 +93,17 @@ func makeToken(ctx context.Context, cli *command.CLI, in command.Input) error {
 		fmt.Fprintln(cli.Out, made.Token)
 		return nil
 	}
-	addr, err := ownJoinAddress(ctx, cli)
+	at, err := ownJoinAddress(ctx, cli)
 	if err != nil {
-		addr = "HOST:PORT" // the token exists, and cannot be shown again
+		at = joinAddress{addr: "HOST:PORT"} // the token exists, and cannot be shown again
 	}
 	expires := "does not expire"
 	if !made.Expires.IsZero() {
 		expires = "expires at " + made.Expires.Format(time.RFC3339)
 	}
-	fmt.Fprintf(cli.Out, "To add a %s to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", req.Role, made.Token, addr)
+	at.print(cli, string(req.Role), made.Token)
 	fmt.Fprintf(cli.Out, "The token %s, and cannot be shown again. Its ID is %s.\n", expires, made.ID)
 	return nil
-}
-
-// ownJoinAddress returns where nodes join by the manager that the client talks to.
-func ownJoinAddress(ctx context.Context, cli *command.CLI) (string, error) {
-	id, err := cli.NodeID(ctx, "self")
-	if err != nil {
-		return "", err
-	}
-	node, _, err := cli.Client.NodeInspectWithRaw(ctx, id)
-	if err != nil {
-		return "", err
-	}
-	if node.ManagerStatus == nil {
-		return "", fmt.Errorf("node %s is not a manager", id)
-	}
-	return joinAddress(ctx, cli, node)
 }
 
 func tokensOf(ctx context.Context, cli *command.CLI, role string) (all []api.JoinToken, err error) {

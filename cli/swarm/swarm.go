@@ -133,7 +133,7 @@ func runInit(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return suggestAddress(err)
 	}
 	fmt.Fprintf(cli.Out, "Swarm initialized: current node (%s) is now a manager.\n\n", id)
-	if err := printJoinCommand(ctx, cli, id, true, false); err != nil {
+	if err := printJoinCommand(ctx, cli, id, "worker"); err != nil {
 		return err
 	}
 	fmt.Fprint(cli.Out, "To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n")
@@ -264,7 +264,7 @@ func runJoinToken(ctx context.Context, cli *command.CLI, in command.Input) error
 	if err != nil {
 		return err
 	}
-	return printJoinCommand(ctx, cli, info.Swarm.NodeID, role == "worker", role == "manager")
+	return printJoinCommand(ctx, cli, info.Swarm.NodeID, role)
 }
 
 var errNoJoinTokens = errors.New("only administrators see join tokens: ask one for the command that adds a node")
@@ -274,35 +274,6 @@ func token(cluster swarm.Swarm, role string) string {
 		return cluster.JoinTokens.Manager
 	}
 	return cluster.JoinTokens.Worker
-}
-
-// printJoinCommand prints the command that adds another host.
-func printJoinCommand(ctx context.Context, cli *command.CLI, nodeID string, worker, manager bool) error {
-	node, _, err := cli.Client.NodeInspectWithRaw(ctx, nodeID)
-	if err != nil {
-		return err
-	}
-	if node.ManagerStatus == nil {
-		return nil
-	}
-	cluster, err := cli.Client.SwarmInspect(ctx)
-	if err != nil {
-		return err
-	}
-	if cluster.JoinTokens.Worker == "" {
-		return errNoJoinTokens
-	}
-	addr, err := joinAddress(ctx, cli, node)
-	if err != nil {
-		return err
-	}
-	if worker {
-		fmt.Fprintf(cli.Out, "To add a worker to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", cluster.JoinTokens.Worker, addr)
-	}
-	if manager {
-		fmt.Fprintf(cli.Out, "To add a manager to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", cluster.JoinTokens.Manager, addr)
-	}
-	return nil
 }
 
 func availability(s string) (string, error) {

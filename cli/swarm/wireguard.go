@@ -74,32 +74,10 @@ func initSwarm(ctx context.Context, cli *command.CLI, request swarm.InitRequest,
 	return id, nil
 }
 
-// joinAddress returns the address for a join command that a manager prints: its own, unless that is
-// private and the cluster has a WireGuard network in which another node has a public one.
-func joinAddress(ctx context.Context, cli *command.CLI, manager swarm.Node) (string, error) {
-	own := manager.ManagerStatus.Addr
-	at, err := netip.ParseAddrPort(own)
-	if err != nil || api.Public(at.Addr()) || at.Addr().String() == manager.Status.Addr { // the same without WireGuard
-		return own, nil
-	}
-	var cluster api.Swarm
-	if err := cli.Ask(ctx, http.MethodGet, "/swarm", nil, &cluster); err != nil {
-		return "", err
-	}
-	if cluster.WireGuard == nil || cluster.WireGuard.PublicAddr == "" {
-		return own, nil
-	}
-	return cluster.WireGuard.PublicAddr, nil
-}
-
 // explainWireGuard says what must be reachable in a new cluster with a WireGuard network.
 func explainWireGuard(ctx context.Context, cli *command.CLI, nodeID string) error {
-	node, _, err := cli.Client.NodeInspectWithRaw(ctx, nodeID)
-	if err != nil || node.ManagerStatus == nil {
-		return err
-	}
-	var cluster api.Swarm
-	if err := cli.Ask(ctx, http.MethodGet, "/swarm", nil, &cluster); err != nil || cluster.WireGuard == nil {
+	node, cluster, err := inspectWithSwarm(ctx, cli, nodeID)
+	if err != nil || node.ManagerStatus == nil || cluster.WireGuard == nil {
 		return err
 	}
 	at, err := netip.ParseAddrPort(node.ManagerStatus.Addr)

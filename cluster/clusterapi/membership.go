@@ -192,6 +192,21 @@ func managersOf(v *store.View) []swarm.Peer {
 	return peers
 }
 
+// ManagersIPv6 returns the TLS ports in IPv6 of the managers that have one, by node ID.
+func ManagersIPv6(c *control.Control) map[string]netip.AddrPort {
+	all := map[string]netip.AddrPort{}
+	for n := range c.View().Nodes.All() {
+		if n.Role != swarm.NodeRoleManager {
+			continue
+		}
+		ports := append(n.OuterAddrs(), n.Addrs().Addr, n.Second.Addr)
+		if i := slices.IndexFunc(ports, func(at netip.AddrPort) bool { return at.Addr().Is6() }); i >= 0 {
+			all[n.ID] = ports[i]
+		}
+	}
+	return all
+}
+
 // LeaveNode marks a node that leaves as DOWN at once, without waiting for its heartbeat
 // to time out, so that it can be removed.
 func LeaveNode(ctx context.Context, c *control.Control, nodeID string) error {

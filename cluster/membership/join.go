@@ -134,7 +134,7 @@ func whyNoRoute(err error, system []local) string {
 	case slices.ContainsFunc(system, func(l local) bool { return l.addr.Is4() == is4 }):
 		return fmt.Sprintf("this machine cannot reach %s: %v", to.IP, op.Err)
 	case is4:
-		return fmt.Sprintf(`this machine has no IPv4 address: name an IPv6 address of that manager ("ip -6 address" there lists them), as in "[2001:db8::11]:%d"`, to.Port)
+		return fmt.Sprintf(`this machine has no IPv4 address: name an IPv6 address of that manager ("shoal swarm join-token worker" there shows one), as in "[2001:db8::11]:%d"`, to.Port)
 	}
 	return "this machine has no IPv6 address: name an IPv4 address of that manager, or give this machine IPv6"
 }

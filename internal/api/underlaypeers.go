@@ -95,6 +95,8 @@ type InitRequest struct {
 type Swarm struct {
 	swarm.Swarm
 	WireGuard *UnderlayInfo `json:",omitempty"`
+	// ManagersIPv6 has the TLS ports at which machines without IPv4 reach the managers, by node ID.
+	ManagersIPv6 map[string]netip.AddrPort `json:",omitempty"`
 }
 
 // PathWireGuard moves a cluster to the Underlay that is posted there.

@@ -125,7 +125,7 @@ func (s *server) swarmUnlock(w http.ResponseWriter, r *request) error {
 
 func (s *server) swarmInspect(w http.ResponseWriter, r *request) error {
 	cl, err := clusterapi.Swarm(r.control)
-	return respond(w, api.Swarm{Swarm: cl, WireGuard: clusterapi.UnderlayInfo(r.control)}, err)
+	return respond(w, api.Swarm{Swarm: cl, WireGuard: clusterapi.UnderlayInfo(r.control), ManagersIPv6: clusterapi.ManagersIPv6(r.control)}, err)
 }
 
 func (s *server) swarmWireGuard(w http.ResponseWriter, r *request) error {

@@ -98,6 +98,7 @@ var varying = []string{
 	`SWMTKN-1-[0-9a-z]+-[0-9a-z]+`,
 	`[0-9a-z]{25}`, `[0-9a-z]{12}`, // IDs, also shortened ones
 	`\d+\.\d+\.\d+\.\d+`, // addresses
+	`fd[0-9a-f]{2}:[0-9a-f:]+[0-9a-f]`,
 	`\d\d\d\d-\d\d-\d\d`,
 	`\d+\.\d+\.\d+(?:\+\w+)?`, // versions of the engine
 	`(?i:less than an?|about an?|\d+) (?:second|minute)s? ago`,
