@@ -166,7 +166,16 @@ func TestTunnelsMatch(t *testing.T) {
 	csr, _ := controltest.CertificateRequest(t)
 	join := clusterapi.JoinRequest{Token: w.View().Cluster().JoinTokens.Worker, Request: csr, Addr: "[fd00::2]:2377", DataPath: "10.0.0.2"}
 	_, err := clusterapi.Admit(t.Context(), w.Control, join)
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "this machine has IPv4 alone (10.0.0.2), and node h1 IPv6 alone (fd00::1): this machine needs an IPv6 address")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "node h1 has IPv6 alone, and this machine would use only IPv4: upgrade its shoal")
+	current := join
+	current.Features = api.Features()
+	_, err = clusterapi.Admit(t.Context(), w.Control, current)
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "only IPv4: give it an IPv6 address on the interface of 10.0.0.2")
+	founder = api.Clone(founder)
+	founder.Status.State, current.ListensOnOne = swarm.NodeStateDown, true
+	w.Put(founder)
+	_, err = clusterapi.Admit(t.Context(), w.Control, current)
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, `only IPv4: leave out --listen-addr, or use 0.0.0.0; if h1 is gone for good, run "shoal node rm h1"`)
 	founder = api.Clone(founder)
 	founder.DataPath = "127.0.0.1"
 	w.Put(founder)

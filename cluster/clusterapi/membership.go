@@ -23,6 +23,7 @@ type JoinRequest struct {
 	Addr         string     // host:port of its TLS port, as other nodes reach it
 	DataPath     string     // address that tunnels to it end at
 	Second       api.Second `json:",omitzero"`
+	ListensOnOne bool       `json:",omitempty"` // its listen address is one address, so it has no Second
 	Availability swarm.NodeAvailability
 	Description  swarm.NodeDescription
 	Features     []api.Feature `json:",omitempty"` // none: its release is an earlier one
@@ -137,8 +138,7 @@ func checkTunnels(v *store.View, a JoinRequest) error {
 		case err != nil || !other.IsValid():
 		case joining.Apart(n.Addrs()) && !at.IsLoopback() && n.Status.Message != control.NodeLeft:
 			if other.Is4() {
-				return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-					"this machine has IPv4 alone (%s), and node %s IPv6 alone (%s): this machine needs %s", other, name, at, api.NeedsIPv6))
+				return needsIPv6(a, name, n.Status.State == swarm.NodeStateDown)
 			}
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 				"this machine has IPv6 alone (%s), and node %s IPv4 alone (%s): that node needs %s; if this machine has an IPv4 address, name it (--data-path-addr)", other, name, at, api.NeedsIPv6))
@@ -149,6 +149,21 @@ func checkTunnels(v *store.View, a JoinRequest) error {
 		}
 	}
 	return nil
+}
+
+// needsIPv6 returns the refusal of a machine that offers only IPv4, where a node has IPv6 alone.
+func needsIPv6(a JoinRequest, node string, down bool) error {
+	todo := "give it an IPv6 address on the interface of " + a.DataPath
+	switch {
+	case len(a.Features) == 0:
+		todo = "upgrade its shoal"
+	case a.ListensOnOne:
+		todo = "leave out --listen-addr, or use 0.0.0.0"
+	}
+	if down {
+		todo += fmt.Sprintf(`; if %[1]s is gone for good, run "shoal node rm %[1]s" on a manager instead`, node)
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("node %s has IPv6 alone, and this machine would use only IPv4: %s", node, todo))
 }
 
 // TokenRole returns the role that nodes with a join token get, and changes nothing.

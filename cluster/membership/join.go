@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/clusterapi"
 	"shoal/cluster/nodenet"
+	"shoal/cluster/rpc"
 	"shoal/internal/api"
 )
 
@@ -55,7 +56,7 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 	}
 	a := clusterapi.JoinRequest{
 		Token: req.JoinToken, Request: csr, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr, Second: second,
-		Availability: req.Availability, Description: desc, Features: api.Features(),
+		ListensOnOne: hostOf(id.ListenAddr) != "", Availability: req.Availability, Description: desc, Features: api.Features(),
 	}
 	adm, by, err := apply(ctx, req.RemoteAddrs, token, a)
 	var network *joinedNetwork
@@ -160,6 +161,9 @@ func apply(ctx context.Context, remotes []string, token ca.Token, a clusterapi.J
 func notAdmitted(err error) error {
 	if err == nil || errdefs.IsPermissionDenied(err) || errdefs.IsInvalidArgument(err) || errdefs.IsUnauthorized(err) {
 		return err
+	}
+	if answer, ok := errors.AsType[*rpc.AnswerError](err); ok && errdefs.IsFailedPrecondition(answer) {
+		return errdefs.ErrFailedPrecondition.WithMessage(answer.Text) // the leader says why, and what to do
 	}
 	return fmt.Errorf("no manager let this node in: %w: %w", err, errdefs.ErrUnavailable)
 }

@@ -1,11 +1,16 @@
 package membership
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/rpc"
 )
 
 func TestWhyNoRoute(t *testing.T) {
@@ -21,5 +26,12 @@ func TestWhyNoRoute(t *testing.T) {
 		if got := leaderOutOfReach(err).Error(); !strings.Contains(got, "the leader has this address") {
 			t.Errorf("the leader at %s: %s", c.manager, got)
 		}
+	}
+}
+
+func TestLeadersRefusalStandsAlone(t *testing.T) {
+	answer := &rpc.AnswerError{Kind: errdefs.ErrFailedPrecondition, Text: "node h3 has IPv6 alone"}
+	if err := notAdmitted(fmt.Errorf("192.0.2.1:2377: %w", answer)); err.Error() != answer.Text || !errdefs.IsFailedPrecondition(err) {
+		t.Error(err)
 	}
 }

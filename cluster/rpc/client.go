@@ -188,6 +188,16 @@ type NotLeaderError struct{ NodeID, Addr string }
 
 func (e *NotLeaderError) Error() string { return "node " + e.NodeID + " leads, at " + e.Addr }
 
+// AnswerError is the error that another node has answered with.
+type AnswerError struct {
+	Kind error // of package errdefs
+	Text string
+}
+
+func (e *AnswerError) Error() string { return e.Kind.Error() + "\n" + e.Text }
+
+func (e *AnswerError) Unwrap() error { return e.Kind }
+
 // Ask sends one request to another node and decodes the response into out.
 func Ask(ctx context.Context, t http.RoundTripper, method, url string, in, out any) error {
 	var body io.Reader
@@ -219,7 +229,7 @@ func Ask(ctx context.Context, t http.RoundTripper, method, url string, in, out a
 		if id, addr, ok := strings.Cut(resp.Header.Get(session.LeaderHeader), " "); ok {
 			return &NotLeaderError{id, addr}
 		}
-		return errors.Join(errhttp.ToNative(resp.StatusCode), errors.New(strings.TrimSpace(string(raw))))
+		return &AnswerError{errhttp.ToNative(resp.StatusCode), strings.TrimSpace(string(raw))}
 	}
 	if err := json.Unmarshal(raw, out); err != nil {
 		return fmt.Errorf("unreadable answer of %s: %w", strconv.Quote(url), err)
