@@ -69,11 +69,11 @@ func (id Identity) second(system []local, flags map[netip.Addr]int) (s api.Secon
 
 // lastingIPv6 returns the best IPv6 address of an interface, or of the machine if that is "": a configured
 // one before one from a router, then a public one. Other interfaces may lead to networks that the user has kept
-// the tunnels out of. Privacy addresses do not count, nor do deprecated ones, as floating addresses are.
+// the tunnels out of.
 func lastingIPv6(system []local, iface string, flags map[netip.Addr]int) netip.Addr {
 	var all []netip.Addr
 	for _, l := range system {
-		if l.addr.Is6() && (iface == "" || l.iface == iface) && flags[l.addr]&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED|unix.IFA_F_DADFAILED) == 0 {
+		if l.addr.Is6() && (iface == "" || l.iface == iface) && lasts(flags[l.addr]) {
 			all = append(all, l.addr)
 		}
 	}
@@ -81,6 +81,15 @@ func lastingIPv6(system []local, iface string, flags map[netip.Addr]int) netip.A
 		return netip.Addr{}
 	}
 	return slices.MinFunc(all, func(a, b netip.Addr) int { // public addresses are the lower ones
-		return cmp.Or(flags[b]&unix.IFA_F_PERMANENT-flags[a]&unix.IFA_F_PERMANENT, a.Compare(b))
+		more := func(flag int) int { return flags[a]&flag - flags[b]&flag }
+		return cmp.Or(more(unix.IFA_F_DEPRECATED), -more(unix.IFA_F_PERMANENT), a.Compare(b))
 	})
+}
+
+// lasts reports whether an IPv6 address with these flags works, and stays on this machine. One that was added as
+// deprecated may be a floating address, shoal's or keepalived's. One from a router that has fallen silent
+// is deprecated, too, but works for hours more: it is the last choice.
+func lasts(flags int) bool {
+	floating := flags&unix.IFA_F_DEPRECATED != 0 && flags&(unix.IFA_F_PERMANENT|unix.IFA_F_NODAD) != 0
+	return !floating && flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == 0
 }

@@ -42,3 +42,23 @@ func TestSecond(t *testing.T) {
 		}
 	}
 }
+
+func TestSecondByFlags(t *testing.T) {
+	const permanent, deprecated = unix.IFA_F_PERMANENT, unix.IFA_F_DEPRECATED
+	a, b := netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8::2")
+	for name, tc := range map[string]struct {
+		a, b int
+		want netip.Addr
+	}{
+		"tentative":              {permanent | unix.IFA_F_TENTATIVE, 0, b},
+		"a duplicate":            {permanent | unix.IFA_F_DADFAILED, 0, b},
+		"a new prefix":           {deprecated, 0, b},
+		"the router is silent":   {deprecated | unix.IFA_F_NODAD, deprecated, b},
+		"only floating ones":     {deprecated | unix.IFA_F_NODAD, deprecated | permanent, netip.Addr{}},
+		"configured comes first": {0, permanent, b},
+	} {
+		if got := lastingIPv6([]local{{"eth0", a}, {"eth0", b}}, "eth0", map[netip.Addr]int{a: tc.a, b: tc.b}); got != tc.want {
+			t.Errorf("%s: %s, want %s", name, got, tc.want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"shoal/cluster/nodenet"
 	"shoal/cluster/session"
 	"shoal/internal/api"
+	"shoal/internal/notify"
 	"shoal/network/floating"
 	"shoal/network/inuse"
 	"shoal/network/netkit"
@@ -64,6 +65,12 @@ func (d *describer) run(ctx context.Context) error {
 			}
 		})
 	})
+	ipv6 := notify.NewChan()
+	watch.Go(func() {
+		if err := netkit.WatchIPv6(ctx, ipv6.Notify); ctx.Err() == nil {
+			d.log.Warn("cannot watch this host's IPv6 addresses; changes are noticed late", zap.Error(err))
+		}
+	})
 	h := session.Hello{Addr: d.id.AdvertiseAddr, DataPath: d.id.DataPathAddr, Networkless: d.networkless, Features: d.features}
 	known, looked, held := false, false, d.networkless != ""
 	for {
@@ -76,6 +83,8 @@ func (d *describer) run(ctx context.Context) error {
 		case <-d.renewed:
 		case <-d.net.WireGuardChanged():
 		case <-d.nodenet.EndpointsChanged():
+		case <-ipv6:
+			d.describeSecond(&h)
 		case <-d.inUse.Changed:
 			looked = true
 			d.describeSecond(&h)
