@@ -2,6 +2,8 @@ package clusterapi
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -80,6 +82,22 @@ func checkAddresses(v *store.View, was, is *swarm.Spec) error {
 		}
 	}
 	return nil
+}
+
+// CheckAddresses refuses the floating addresses of a new cluster that Update would refuse right after its
+// creation. own are the addresses of the first node's host.
+func (f *InitialObjects) CheckAddresses(ctx context.Context, own []api.HostAddr, links control.LinkProber) error {
+	cl, n := api.Clone(f.Cluster), api.Clone(f.Node)
+	cl.Spec.Labels = nil
+	n.HostAddrs, n.Status.State = own, swarm.NodeStateReady
+	s := store.New()
+	if err := s.Update(ctx, func(tx *store.Tx) error { return errors.Join(tx.Put(cl), tx.Put(n), tx.Put(api.Clone(f.Ingress))) }); err != nil {
+		return fmt.Errorf("check the new cluster's addresses: %w", err)
+	}
+	if err := checkAddresses(s.View(), &cl.Spec, &f.Cluster.Spec); err != nil {
+		return err
+	}
+	return probeAddresses(ctx, s.View(), links, &f.Cluster.Spec)
 }
 
 func refuseAddress(format string, args ...any) error {

@@ -22,17 +22,10 @@ const maxAskers = 3
 const freeFirst = "Choose an unused address. To move this one to the swarm, first release it there " +
 	"(stop keepalived or the like on all its machines, the backups first), then repeat this command"
 
-// AddressTaken returns the refusal of an address that a node has found on its link.
-func AddressTaken(node string, t api.TakenAddr) error {
-	return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("--address %s: another machine has it: %s answered when node %s asked on %s. %s",
-		t.Addr, t.MAC, node, t.Interface, freeFirst))
-}
-
 // probeAddresses has nodes ask their links for the addresses that a spec adds, and refuses one that another machine
 // has. An address that no node can ask for passes: its holder asks before it takes it.
-func probeAddresses(ctx context.Context, c *control.Control, spec *swarm.Spec) error {
-	v := c.View()
-	if c.Links == nil || v.Cluster() == nil {
+func probeAddresses(ctx context.Context, v *store.View, links control.LinkProber, spec *swarm.Spec) error {
+	if links == nil || v.Cluster() == nil {
 		return nil
 	}
 	all, _ := api.ParseFloatingAddresses(spec.Labels[api.AddressesLabel]) // validated already
@@ -53,11 +46,12 @@ func probeAddresses(ctx context.Context, c *control.Control, spec *swarm.Spec) e
 		return nil
 	}
 	slices.Sort(nodes)
-	answers := c.Links.Taken(ctx, added, slices.Compact(nodes))
+	answers := links.Taken(ctx, added, slices.Compact(nodes))
 	for _, p := range added {
 		for _, id := range askers[p] { // the others may be in the same subnet at another site
 			if i := slices.IndexFunc(answers[id], func(t api.TakenAddr) bool { return t.Addr == p }); i >= 0 {
-				return AddressTaken(control.NodeName(v, id), answers[id][i])
+				return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("--address %s: another machine has it: %s answered when node %s asked on %s. %s",
+					p, answers[id][i].MAC, control.NodeName(v, id), answers[id][i].Interface, freeFirst))
 			}
 		}
 	}

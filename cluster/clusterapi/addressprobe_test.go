@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/clusterapi"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
 )
@@ -70,4 +72,33 @@ func TestTakenAddresses(t *testing.T) {
 	accepts("removed", "", "")
 	accepts("added again before its node has released it", "192.0.2.10/24", "")
 	accepts("no node can ask", "192.0.2.12/24,constraint=node.id==node2", "")
+}
+
+// TestAddressesOfANewCluster: an init request gets the checks of an update.
+func TestAddressesOfANewCluster(t *testing.T) {
+	own := []api.HostAddr{{Interface: "eth0", Addr: netip.MustParsePrefix("192.0.2.1/24")}}
+	l := &links{taken: map[string][]api.TakenAddr{"n": {{Addr: netip.MustParsePrefix("192.0.2.10/24"), Interface: "eth0", MAC: "02:00:00:00:00:01"}}}}
+	for text, says := range map[string]string{
+		"192.0.2.9/24": "<nil>",
+		"192.0.2.9/24,constraint=node.role==manager": "<nil>",
+		"192.0.2.10/24":                         "another machine has it: 02:00:00:00:00:01 answered when node h1 asked on eth0",
+		"192.0.2.1/24":                          "an address of node h1 itself",
+		"10.0.0.9/24":                           "of network ingress",
+		"198.51.100.9/24":                       "none has an interface in 198.51.100.0/24: h1 is in 192.0.2.0/24",
+		"192.0.2.9/24,constraint=node.labels.x": "is not of the form field==value",
+		"192.0.2.9/24,constraint=node.labels.edge==on": "none meets node.labels.edge==on",
+	} {
+		cfg := clusterapi.BootstrapConfig{ClusterID: "c", NodeID: "n", IngressID: "i", Addr: "192.0.2.1:2377"}
+		cfg.Description.Hostname, cfg.Request.Spec.Labels = "h1", map[string]string{api.AddressesLabel: text}
+		first, err := clusterapi.Bootstrap(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := first.CheckAddresses(t.Context(), own, l); !strings.Contains(fmt.Sprint(err), says) {
+			t.Errorf("%s: %v, want %s", text, err, says)
+		}
+		if first.Cluster.Spec.Labels[api.AddressesLabel] != text || first.Node.Status.State != swarm.NodeStateUnknown || first.Node.Version != 0 {
+			t.Errorf("%s: the check has changed the first objects", text)
+		}
+	}
 }

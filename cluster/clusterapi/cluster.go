@@ -84,7 +84,7 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 	spec.CAConfig.NodeCertExpiry = cmp.Or(spec.CAConfig.NodeCertExpiry, ca.DefaultNodeValidity)
 	key := seal.NewUnlockKey().String()
 	worker, manager := ca.NewSecret(), ca.NewSecret()
-	taken := probeAddresses(ctx, c, &spec) // no transaction waits for nodes; what the store knows is reported first
+	taken := probeAddresses(ctx, c.View(), c.Links, &spec) // no transaction waits for nodes; what the store knows is reported first
 	return c.Update(ctx, func(tx *store.Tx) error {
 		cl := tx.Cluster()
 		if cl == nil {

@@ -49,6 +49,9 @@ func (l *nodeLoop) init(ctx context.Context, req api.InitRequest) (string, error
 	if err != nil {
 		return "", err
 	}
+	if err := l.checkFloating(ctx, first); err != nil {
+		return "", err
+	}
 	r, err := l.create(id, bundle, first.Cluster.Lock, cluster.Bootstrap, nil)
 	if err != nil {
 		return "", err
@@ -57,6 +60,18 @@ func (l *nodeLoop) init(ctx context.Context, req api.InitRequest) (string, error
 		return "", errors.Join(err, l.stopAndClean())
 	}
 	return id.NodeID, nil
+}
+
+// checkFloating checks the floating addresses of a new cluster, which the API takes among its labels.
+func (l *nodeLoop) checkFloating(ctx context.Context, first *clusterapi.InitialObjects) error {
+	if len(first.Cluster.FloatingAddresses()) == 0 {
+		return nil
+	}
+	own, err := l.machine.HostAddrs()
+	if err != nil {
+		return err
+	}
+	return first.CheckAddresses(ctx, own, l.machine.Links)
 }
 
 // newCluster creates the cluster's first objects and this node's key material.

@@ -22,6 +22,7 @@ import (
 	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
 	"shoal/internal/api"
+	"shoal/internal/control"
 )
 
 const (
@@ -119,6 +120,9 @@ type Machine struct {
 	InUse    func(context.Context) ([]api.Range, error) // address ranges that it uses itself
 	Features []api.Feature
 	Underlay func() error // why it cannot be in a WireGuard network
+	// HostAddrs and Links serve to check the floating addresses of a new cluster.
+	HostAddrs func() ([]api.HostAddr, error)
+	Links     control.LinkProber
 }
 
 // NewNode returns a Node; Run starts it. The caller must hold the lock of dataDir.

@@ -6,7 +6,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/clusterapi"
 	"shoal/internal/api"
 	"shoal/network/floating"
 )
@@ -20,18 +19,11 @@ func newLinkProbe(cfg Config, log *zap.Logger) linkProbe {
 	}
 }
 
-// Init creates a cluster. The API takes floating addresses among its labels: there are no managers yet who could
-// have a node ask for them, so this one does.
-func (n *node) Init(ctx context.Context, req api.InitRequest) (string, error) {
-	all, _ := api.ParseFloatingAddresses(req.Spec.Labels[api.AddressesLabel]) // membership refuses invalid ones
-	if len(all) > 0 && !req.ForceNewCluster {                                 // which is an update
-		var prefixes []netip.Prefix
-		for _, a := range all {
-			prefixes = append(prefixes, a.Prefix)
-		}
-		if taken := n.probe(ctx, prefixes); len(taken) > 0 {
-			return "", clusterapi.AddressTaken(hostname(), taken[0])
-		}
+// Taken implements control.LinkProber for a cluster that this node is about to create: it is the only one to ask.
+func (probe linkProbe) Taken(ctx context.Context, all []netip.Prefix, nodeIDs []string) map[string][]api.TakenAddr {
+	answers := map[string][]api.TakenAddr{}
+	for _, id := range nodeIDs {
+		answers[id] = probe(ctx, all)
 	}
-	return n.Node.Init(ctx, req)
+	return answers
 }

@@ -30,6 +30,7 @@ import (
 	"shoal/internal/notify"
 	"shoal/internal/sockets"
 	"shoal/lb/proxy"
+	"shoal/network/floating"
 	"shoal/network/inuse"
 	"shoal/network/netkit"
 	"shoal/task/docker"
@@ -81,11 +82,13 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	hub := events.NewHub() // outlives memberships, as its readers do
 	machine := membership.Machine{
-		InUse:    func(ctx context.Context) ([]api.Range, error) { return inuse.Find(ctx, engine.Ranges) },
-		Features: features(cfg.MetricsAddr, routing, log),
-		Underlay: checkUnderlay,
+		InUse:     func(ctx context.Context) ([]api.Range, error) { return inuse.Find(ctx, engine.Ranges) },
+		Features:  features(cfg.MetricsAddr, routing, log),
+		Underlay:  checkUnderlay,
+		HostAddrs: floating.HostAddrs,
+		Links:     newLinkProbe(cfg, log),
 	}
-	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane, probe: newLinkProbe(cfg, log)}
+	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane}
 	watched := &monitored{node: n, engine: engine, images: newImagesSize(engine.ImagesSize), router: web, addr: cfg.MetricsAddr}
 	figures := metrics.New(cfg.Build.Version, watched.facts)
 	monitor := watched.handler(figures)

@@ -27,7 +27,6 @@ type node struct {
 	*membership.Node
 	machine   *collect.Machine
 	dataPlane string
-	probe     linkProbe
 }
 
 // current returns the running member, nil if there is none.

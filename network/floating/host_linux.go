@@ -127,6 +127,15 @@ func reported(all []hostAddr) (out []api.HostAddr) {
 	return out
 }
 
+// HostAddrs returns what a Holder would report now: nothing, if this process can hold no addresses.
+func HostAddrs() ([]api.HostAddr, error) {
+	if mayAsk() != nil {
+		return nil, nil
+	}
+	here, err := hostAddrs()
+	return reported(here), err
+}
+
 // set gives an interface a floating address, or extends its lifetime.
 func set(on iface, a netip.Addr) error {
 	addr := kernelAddr(a)

@@ -193,6 +193,9 @@ func TestFloatingAddress(t *testing.T) {
 		req.Spec.Labels = map[string]string{"shoal.addresses": f.addr.String() + "/24"}
 		_, err = c.SwarmInit(t.Context(), req)
 		contains(t, fmt.Sprint(err), "another machine has it", "node "+h.Name+" asked")
+		req.Spec.Labels["shoal.addresses"], req.ForceNewCluster = h.IP.String()+"/24", true // there is none to force
+		_, err = c.SwarmInit(t.Context(), req)
+		contains(t, fmt.Sprint(err), "an address of node "+h.Name+" itself, on eth0")
 	})
 }
 
