@@ -70,7 +70,7 @@ func TestAClusterThatCannotMove(t *testing.T) {
 		"its shoal is too old":    func(n *api.Node, _ *api.Underlay) { n.Features = nil },
 		"no nftables":             func(n *api.Node, _ *api.Underlay) { n.Networkless = "no nftables" },
 		"is that of another node": func(n *api.Node, _ *api.Underlay) { n.Conflicts.SharesAddress = true },
-		"fd00::1 is not IPv4":     func(n *api.Node, _ *api.Underlay) { n.DataPath = "fd00::1" },
+		"use IPv6 (fd00::1)":      func(n *api.Node, _ *api.Underlay) { n.DataPath = "fd00::1" },
 		"it listens on port 2378": func(n *api.Node, _ *api.Underlay) { n.Addr = "192.168.1.12:2378" },
 		"it uses 198.19.0.0/24 (tun0), which": func(n *api.Node, _ *api.Underlay) {
 			n.Ranges = []api.Range{{Prefix: netip.MustParsePrefix("198.19.0.0/24"), Owner: "tun0"}}
