@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,6 +27,7 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	refused(t, h3.Shoal("swarm", "join", "--token", token, h1.IP.String()), "has no IPv4 address", "name an IPv6 address")
 	// h2 does not lead, and must name the leader's IPv6 address.
 	testbed.Eventually(t, patience, func() error { return h2.Shoal("node", "ls").Err() })
+	contains(t, h2.Shoal("swarm", "join-token", "manager").Stderr, "["+h2.IPv6().String()+"]:2377")
 	testbed.Must(t, h3.Shoal("swarm", "join", "--token", token, h2.IPv6().String()))
 
 	whole := func() {
@@ -80,4 +82,36 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	finds(t, h2, doctor.CheckReach, "h2 has IPv4 alone, and h3 IPv6 alone")
 	testbed.Must(t, h2.Run(t.Context(), "ip", "addr", "add", address, "dev", "eth0", "nodad"))
 	testbed.Eventually(t, patience, well(h2))
+
+	// Only the flags of the address change.
+	for _, preferred := range []string{"0", "forever"} {
+		testbed.Must(t, h2.Run(t.Context(), "ip", "addr", "change", address, "dev", "eth0", "nodad", "preferred_lft", preferred))
+		testbed.Eventually(t, patience, func() error {
+			r := h2.Shoal("swarm", "join-token", "worker")
+			if strings.Contains(r.Stderr, h2.IPv6().String()) != (preferred == "forever") {
+				return fmt.Errorf("with preferred_lft %s: %q", preferred, r.Stderr)
+			}
+			return r.Err()
+		})
+	}
+}
+
+// TestRestoreWithIPv6Alone: a manager of a WireGuard network is restored on a host without IPv4, and finds a
+// worker whose best outer address is IPv4.
+func TestRestoreWithIPv6Alone(t *testing.T) {
+	t.Parallel()
+	bed := testbed.Start(t, 3)
+	lost, worker, fresh := bed.Host(0), bed.Host(1), bed.Host(2)
+	dropIPv4(t, fresh)
+	contains(t, lost.Shoal("swarm", "init", "--wireguard").Stderr, "["+lost.IPv6().String()+"]:2377")
+	join(t, lost, worker, "worker")
+	dir := t.TempDir()
+	stack{dir: dir, m: lost}.write(t, "passphrase", "correct horse\n")
+	file, secret := filepath.Join(dir, "cluster.backup"), filepath.Join(dir, "passphrase")
+	testbed.Must(t, lost.Shoal("backup", "save", "--passphrase-file", secret, file))
+	do(t, lost.Crash)
+	testbed.Must(t, fresh.Shoal("backup", "restore", "--passphrase-file", secret, file))
+	// The backup has the worker as ready: its vote shows that it is connected.
+	testbed.Must(t, fresh.Shoal("node", "promote", worker.Name))
+	hasRoles(t, fresh, map[string]string{fresh.Name: "Ready Leader", worker.Name: "Ready Reachable"})
 }
