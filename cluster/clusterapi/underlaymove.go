@@ -99,7 +99,7 @@ func unfit(n *api.Node, u api.Underlay) string {
 	case n.Networkless != "":
 		return n.Networkless
 	case n.Conflicts.SharesAddress: // its former address would go on identifying its tunnel
-		return fmt.Sprintf("its data path address %s is that of another node: have it leave the swarm, and join again afterwards", n.DataPath)
+		return fmt.Sprintf(`its data path address %s is that of another node: run "shoal swarm leave" there and "shoal node rm" here, repeat this command, and join it again`, n.DataPath)
 	case !dataPath.Is4():
 		return fmt.Sprintf(`its tunnels use IPv6 (%s), and cannot change to the IPv4 addresses inside while they run: run "shoal swarm leave" there and "shoal node rm" here, repeat this command, and join it again`, n.DataPath)
 	case at.Port() == u.Port:
