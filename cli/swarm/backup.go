@@ -247,7 +247,7 @@ func showRestored(ctx context.Context, cli *command.CLI, h backup.Header) error 
 		p.Line("Managers are locked: \"shoal swarm unlock-key\" shows the key that this one needs after a restart.")
 	}
 	p.Line("The other nodes connect by themselves within half a minute; \"shoal node ls\" shows them. One that joined after the")
-	p.Line("backup was saved, or stays Down, has to leave (\"shoal swarm leave --force\") and join again.")
+	p.Line("backup was saved has to leave (\"shoal swarm leave --force\") and join again. If one stays Down, run \"shoal doctor\" here.")
 	p.Line("")
 	if err := p.Flush(cli.Out); err != nil {
 		return err

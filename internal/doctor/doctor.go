@@ -80,6 +80,7 @@ func Diagnose(f Facts) []Finding {
 		out.engineDisk(m.EngineDisk)
 		out.certificate(m.Certificate, f.Now)
 		if !out.removed(f.Name, m.Peers) {
+			out.dataPath(f.Name, m)
 			out.reach(f.Name, m.Conflict != "", out.paths(f.Name, m.Underlay, m.Peers))
 			out.clocks(m.Peers)
 			if !m.Underlay.isCutOff() { // the managers may be well, and must not be replaced

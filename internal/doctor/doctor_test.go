@@ -319,3 +319,21 @@ func TestConflictIsNoFirewallProblem(t *testing.T) {
 		}
 	}
 }
+
+// TestDataPathLeadsElsewhere: an address that the host lacks is a finding only if no packet to it arrives.
+func TestDataPathLeadsElsewhere(t *testing.T) {
+	facts := healthy()
+	facts.Member.Lacks = "192.0.2.9"
+	named := func() bool {
+		return slices.ContainsFunc(Diagnose(facts), func(f Finding) bool { return strings.Contains(f.Text, "192.0.2.9") })
+	}
+	for i := range facts.Member.Peers {
+		if named() {
+			t.Errorf("a finding, though packets of %s arrive", facts.Member.Peers[i].Name())
+		}
+		facts.Member.Peers[i].Inbound.Tun = silent
+	}
+	if !named() {
+		t.Error("no finding, though no packet arrives")
+	}
+}

@@ -78,6 +78,7 @@ type Member struct {
 	Session     bool        // the leader has a session with this node
 	Refused     string      // why this node does not follow the leader that it found
 	Conflict    string      // why the leader refuses an address or a key of this node
+	Lacks       string      // its data path address, if none of the host's interfaces has it
 	Replaced    bool        // this is a manager with an old state: the nodes follow others
 	Encryption  *Encryption // nil if this node has no encrypted network
 	Drift       Drift

@@ -73,6 +73,16 @@ func (f *findings) wasRemoved(self, by string) {
 		`run "shoal swarm leave" here; to come back, the node joins again with a token ("shoal swarm join-token" on a manager)`)
 }
 
+// dataPath reports a data path address that leads elsewhere. One that the host lacks may be right: behind NAT.
+func (f *findings) dataPath(self string, m *Member) {
+	arrives := func(p Peer) bool { return p.Inbound.Tun.Tried && p.Inbound.Tun.Error == "" }
+	lost := func(p Peer) bool { return p.Inbound.Tun.Error != "" }
+	if m.Lacks != "" && slices.ContainsFunc(m.Peers, lost) && !slices.ContainsFunc(m.Peers, arrives) {
+		f.fail(CheckReach, self, "none of its interfaces has its data path address "+m.Lacks+", and no packet to that address arrives here",
+			`unless NAT is meant to forward it, run "shoal swarm leave" here, and join with the right --data-path-addr`)
+	}
+}
+
 func (f *findings) reach(self string, conflict bool, peers []Peer) {
 	gone := func(p Peer) bool { return p.Outbound.TCP.Error != "" && p.Gossip == "gone" }
 	if len(peers) > 1 && !slices.ContainsFunc(peers, func(p Peer) bool { return !gone(p) }) {
@@ -152,7 +162,11 @@ func (f *findings) peer(self string, conflict bool, p Peer) {
 	case tried < 4:
 		f.warn(CheckReach, p.Name(), "TCP works both ways; UDP could not be checked on every port (gossip says: "+p.Gossip+")", "see that the daemons have CAP_NET_RAW")
 	case p.Gossip != "alive" && p.Gossip != "":
-		f.warn(CheckReach, p.Name(), "every port is open both ways, and gossip says: "+p.Gossip, `run this again in a moment; if it stays, run "shoal doctor" there: it may be a manager with an old state`)
+		todo := `run this again in a moment; if it stays, run "shoal doctor" there`
+		if p.Manager {
+			todo += ": it may be a manager with an old state"
+		}
+		f.warn(CheckReach, p.Name(), "every port is open both ways, and gossip says: "+p.Gossip, todo)
 	default:
 		ports := fmt.Sprintf("TCP and UDP %s and UDP %s", port(p.Addr), port(p.DataPath))
 		if p.Outbound.Wire.Tried && p.Inbound.Wire.Tried {

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -78,6 +80,15 @@ type Routes interface {
 	LeftTo() string
 }
 
+// lacking returns an address if none of the host's interfaces has it; "" otherwise, or if that is unknown.
+func lacking(addr string) string {
+	own, err := net.InterfaceAddrs()
+	if err != nil || slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), addr+"/") }) {
+		return ""
+	}
+	return addr
+}
+
 // facts returns the facts about a node in a cluster.
 func (n *Node) facts(ctx context.Context) doctor.Member {
 	f := doctor.Member{Certificate: n.certificateFacts(), Addresses: n.InUse.Conflicts(), Refused: n.Refused(), Replaced: n.Replaced()}
@@ -86,6 +97,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 	parts.Go(func() { f.EngineDisk = n.engineDisk(ctx, state) })
 	if state != nil {
 		f.Names, f.Floating, f.Conflict = nameClashes(state), n.held(state), state.Node.Conflict()
+		f.Lacks = lacking(state.Node.DataPath)
 		parts.Go(func() { f.NoIPv6 = noIPv6(state) })
 		parts.Go(func() { f.Drift = n.drift(ctx, state) })
 		parts.Go(func() { f.Ports = n.heldPorts(ctx, state) })
