@@ -203,3 +203,36 @@ func TestTunnelsMatch(t *testing.T) {
 		t.Errorf("among nodes with both versions: %+v, %v", adm, err)
 	}
 }
+
+// TestDataPathOfAnother: only a machine that cannot have a member's data path address is refused for it.
+func TestDataPathOfAnother(t *testing.T) {
+	for name, c := range map[string]struct {
+		addr    string
+		lacks   bool
+		member  swarm.NodeState
+		refused bool
+	}{
+		"by mistake":               {"10.9.0.5:2377", true, swarm.NodeStateReady, true},
+		"at another site":          {"10.9.0.5:2377", false, swarm.NodeStateReady, false},
+		"reinstalled behind NAT":   {"10.9.0.2:2377", true, swarm.NodeStateReady, false},
+		"behind the same NAT":      {"192.0.2.2:2378", true, swarm.NodeStateReady, false},
+		"in the place of one lost": {"10.9.0.5:2377", true, swarm.NodeStateDown, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := controltest.New(t)
+			controltest.WithRoot(t, w.Control)
+			member := &api.Node{Meta: api.Meta{ID: "second"}, Addr: "10.9.0.2:2377", DataPath: "192.0.2.2"}
+			member.Description.Hostname, member.Status.State = "h2", c.member
+			w.Put(member)
+			csr, _ := controltest.CertificateRequest(t)
+			_, err := clusterapi.Admit(t.Context(), w.Control, clusterapi.JoinRequest{
+				Token: w.View().Cluster().JoinTokens.Worker, Request: csr, Addr: c.addr, DataPath: member.DataPath, LacksDataPath: c.lacks,
+			})
+			if c.refused {
+				controltest.WantError(t, err, errdefs.IsFailedPrecondition, "--data-path-addr 192.0.2.2 is that of node h2")
+			} else if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}

@@ -24,13 +24,21 @@ type JoinRequest struct {
 	DataPath     string     // address that tunnels to it end at
 	Second       api.Second `json:",omitzero"`
 	ListensOnOne bool       `json:",omitempty"` // its listen address is one address, so it has no Second
-	Availability swarm.NodeAvailability
-	Description  swarm.NodeDescription
-	Features     []api.Feature `json:",omitempty"` // none: its release is an earlier one
-	Underlay     *UnderlayJoin `json:",omitempty"`
+	// LacksDataPath is set if none of its interfaces has DataPath: NAT leads there, or it is a mistake.
+	LacksDataPath bool `json:",omitempty"`
+	Availability  swarm.NodeAvailability
+	Description   swarm.NodeDescription
+	Features      []api.Feature `json:",omitempty"` // none: its release is an earlier one
+	Underlay      *UnderlayJoin `json:",omitempty"`
 }
 
 func (a JoinRequest) addrs() api.NodeAddrs { return api.ParseNodeAddrs(a.Addr, a.DataPath, a.Second) }
+
+// mistakes reports whether the data path address that a machine has in common with a node cannot be its own.
+// A reinstalled machine, or one at another site, has it on an interface or advertises it, too.
+func (a JoinRequest) mistakes(n *api.Node) bool {
+	return a.LacksDataPath && hostOf(a.Addr) != a.DataPath && a.Addr != n.Addr && n.Status.State == swarm.NodeStateReady
+}
 
 // NodeCredentials are what a new node needs to take part in the cluster.
 type NodeCredentials struct {
@@ -123,8 +131,8 @@ func reachManagers(v *store.View, from api.NodeAddrs, managers []swarm.Peer) {
 	}
 }
 
-// checkTunnels rejects a node that has no IP version in common with a member, or that could not reach the
-// only one.
+// checkTunnels rejects a node that has no IP version in common with a member, that could not reach the
+// only one, or that names a member's data path address by mistake.
 func checkTunnels(v *store.View, a JoinRequest) error {
 	joining := a.addrs()
 	other := joining.DataPath
@@ -142,6 +150,9 @@ func checkTunnels(v *store.View, a JoinRequest) error {
 			}
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 				"this machine has IPv6 alone (%s), and node %s IPv4 alone (%s): that node needs %s; if this machine has an IPv4 address, name it (--data-path-addr)", other, name, at, api.NeedsIPv6))
+		case at == other && a.mistakes(n):
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+				"--data-path-addr %s is that of node %s: name an address or an interface of this machine, or leave the flag out", at, name))
 		case v.Nodes.Len() == 1 && at.IsLoopback() && !other.IsLoopback():
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 				`node %s has address %s, where no other host reaches it: run "shoal swarm init --force-new-cluster --advertise-addr ADDRESS" there, with an address of its network`,

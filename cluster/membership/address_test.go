@@ -80,7 +80,7 @@ func TestPrivacyAddresses(t *testing.T) {
 				t.Errorf("advertise %q: got %s and %s, %v", advertise, id.AdvertiseAddr, id.DataPathAddr, err)
 			}
 		}
-		id, err := joinAddresses(swarm.JoinRequest{RemoteAddrs: []string{"[2001:db8::1]:2377"}})
+		id, err := joinAddresses(swarm.JoinRequest{RemoteAddrs: []string{"[2001:db8::1]:2377"}}, system)
 		if id.AdvertiseAddr != "[2001:db8::2]:2377" || id.DataPathAddr != "2001:db8::2" {
 			t.Errorf("join: got %s and %s", id.AdvertiseAddr, id.DataPathAddr)
 		}

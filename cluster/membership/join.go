@@ -39,7 +39,11 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 	if err != nil {
 		return err
 	}
-	id, err := joinAddresses(req)
+	system, err := systemAddresses()
+	if err != nil {
+		return err
+	}
+	id, err := joinAddresses(req, system)
 	if err != nil {
 		return err
 	}
@@ -56,7 +60,8 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 	}
 	a := clusterapi.JoinRequest{
 		Token: req.JoinToken, Request: csr, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr, Second: second,
-		ListensOnOne: hostOf(id.ListenAddr) != "", Availability: req.Availability, Description: desc, Features: api.Features(),
+		ListensOnOne: hostOf(id.ListenAddr) != "", LacksDataPath: holder(id.DataPathAddr, system) == "",
+		Availability: req.Availability, Description: desc, Features: api.Features(),
 	}
 	adm, by, err := apply(ctx, req.RemoteAddrs, token, a)
 	var network *joinedNetwork
@@ -102,11 +107,7 @@ func withPort(addr string) string {
 // joinAddresses determines this node's own addresses. If the user gave none to
 // advertise, it takes the source address of the route to the manager, because the
 // manager can reach that.
-func joinAddresses(req swarm.JoinRequest) (Identity, error) {
-	system, err := systemAddresses()
-	if err != nil {
-		return Identity{}, err
-	}
+func joinAddresses(req swarm.JoinRequest, system []local) (Identity, error) {
 	if req.AdvertiseAddr == "" {
 		conn, err := (&net.Dialer{Control: cluster.StableSource}).Dial("udp", req.RemoteAddrs[0]) // sends nothing
 		if err != nil {

@@ -108,16 +108,16 @@ func setTunnels(n *api.Node, reported api.Tunnels, others func(id string) []*api
 	refuse := func(ids []string, remedy string) string {
 		for _, id := range ids {
 			if o := holder(id, n, others(id)); o != n {
-				return fmt.Sprintf(`%s is that of node %s: %s; if that node is gone, run "shoal node rm --force %s"`,
+				return fmt.Sprintf(`%s is that of node %s, too: %s; if that node was replaced, run "shoal node rm --force %s"`,
 					id, cmp.Or(o.Description.Hostname, o.ID), remedy, o.ID)
 			}
 		}
 		return ""
 	}
-	const ownAddress = "give this node an address of its own"
-	address := refuse(firstIdentifier(reported), ownAddress+" (--data-path-addr)")
-	second := refuse(addressIdentifier(reported.Second.DataPath), ownAddress)
-	key := refuse(keyIdentifiers(reported.WireGuard), "restart the host of this node, which gives it a new key")
+	// The node that came first may be the one that is wrong.
+	address := refuse(firstIdentifier(reported), `on the host where it is wrong, run "shoal swarm leave", and join with the right --data-path-addr`)
+	second := refuse(addressIdentifier(reported.Second.DataPath), "change it on the host where it is wrong")
+	key := refuse(keyIdentifiers(reported.WireGuard), "restart one of the two hosts, which gives it a new key")
 
 	t := reported
 	n.Conflicts.SharesAddress = address != "" && !n.Underlay.Addr.IsValid()
