@@ -34,8 +34,8 @@ func TestRestore(t *testing.T) {
 		if got := strings.Join(m.machine.all(), " "); got != "a b d" {
 			t.Errorf("restored %q", got)
 		}
-		s := m.Stats()
-		if EpochOf(s.Term) <= last || s.AppliedIndex <= saved+restoredGap {
+		s := m.Stats() // raft may count an entry as applied only after Apply has returned
+		if EpochOf(s.Term) <= last || s.CommitIndex <= saved+restoredGap {
 			t.Errorf("%+v, after entry %d and epoch %d", s, saved, last)
 		}
 		last = EpochOf(s.Term)
