@@ -114,6 +114,9 @@ type Raft struct {
 
 	leaderSeen signal // fires when raft starts or ends, and when the known leader changes
 
+	confirmations confirmations
+	barrierTerm   atomic.Uint64 // the last term in which a barrier has passed
+
 	configuring sync.Mutex // see reconfigure
 
 	mu        sync.RWMutex
@@ -259,13 +262,14 @@ func (r *Raft) query(ctx context.Context, call func(*raft.Raft) error) error {
 // Barrier returns when this node has applied everything that was committed before
 // the call. It works only on the leader.
 func (r *Raft) Barrier(ctx context.Context) error {
-	return r.query(ctx, func(h *raft.Raft) error { return h.Barrier(0).Error() })
-}
-
-// VerifyLeader confirms with a quorum that this node still leads, without a log
-// entry. After it, the state that this node has applied is current.
-func (r *Raft) VerifyLeader(ctx context.Context) error {
-	return r.query(ctx, func(h *raft.Raft) error { return h.VerifyLeader().Error() })
+	return r.query(ctx, func(h *raft.Raft) error {
+		term := h.CurrentTerm()
+		err := h.Barrier(0).Error()
+		if err == nil {
+			r.barrierTerm.Store(term)
+		}
+		return err
+	})
 }
 
 // RunAsLeader runs fn whenever this node leads, until ctx ends. fn starts after a

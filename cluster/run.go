@@ -52,7 +52,7 @@ func (r *Raft) Run(ctx context.Context) error {
 	beside.Go(func() { fenced.run(stop) })
 
 	ending := make(chan struct{})
-	h, machine, err := r.start(raftLog{store, snapshots, r.fail, ending}, fenced, notify)
+	h, machine, err := r.start(raftLog{store, snapshots, r.fail, ending}, confirming{fenced, &r.confirmations}, notify)
 	if err != nil {
 		if restore := machine.lastRestoreError(); restore != nil {
 			err = fmt.Errorf("%w: %w", err, restore)

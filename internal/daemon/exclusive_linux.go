@@ -16,7 +16,7 @@ func leaseHost(dataDir string) lease.Host {
 }
 
 // renewLeases renews the leases of a node's exclusive tasks, if this manager still leads. An entry in the log
-// proves that. VerifyLeader would not: it also counts answers that were under way before it was called.
+// proves that.
 func (m *manager) renewLeases(ctx context.Context, nodeID string, taskIDs []string) []string {
 	if m.raft.Barrier(ctx) != nil {
 		return nil
