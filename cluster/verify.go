@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -17,9 +18,9 @@ import (
 func (r *Raft) VerifyLeader(ctx context.Context) error {
 	_, deposed := r.lead.get()
 	want := confirmation{round: r.confirmations.round.Add(1)}
-	var members []Server
+	var running *raft.Raft
 	err := r.query(ctx, func(h *raft.Raft) error {
-		want.term, members = h.CurrentTerm(), servers(h)
+		running, want.term = h, h.CurrentTerm()
 		return h.VerifyLeader().Error() // sends heartbeats at once
 	})
 	if err != nil {
@@ -30,11 +31,12 @@ func (r *Raft) VerifyLeader(ctx context.Context) error {
 	}
 	for {
 		answered := r.confirmations.answered.next()
-		if r.confirmations.quorum(members, r.nodeID, want) {
+		if r.confirmations.quorum(servers(running), r.nodeID, want) {
 			return nil
 		}
 		select {
 		case <-answered:
+		case <-time.After(r.cfg.ElectionTimeout): // a voter that has not answered may have been removed
 		case <-deposed:
 			return r.notLeader()
 		case <-ctx.Done():
