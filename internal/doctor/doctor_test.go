@@ -336,4 +336,10 @@ func TestDataPathLeadsElsewhere(t *testing.T) {
 	if !named() {
 		t.Error("no finding, though no packet arrives")
 	}
+	for i := range facts.Member.Peers {
+		facts.Member.Peers[i].DataPath = "[2001:db8::2]:4789"
+	}
+	if named() {
+		t.Error("a finding, though the peers send to another address")
+	}
 }

@@ -75,8 +75,9 @@ func (f *findings) wasRemoved(self, by string) {
 
 // dataPath reports a data path address that leads elsewhere. One that the host lacks may be right: behind NAT.
 func (f *findings) dataPath(self string, m *Member) {
-	arrives := func(p Peer) bool { return p.Inbound.Tun.Tried && p.Inbound.Tun.Error == "" }
-	lost := func(p Peer) bool { return p.Inbound.Tun.Error != "" }
+	uses := func(p Peer) bool { return strings.HasPrefix(p.DataPath, "[") == strings.Contains(m.Lacks, ":") } // its IP version
+	arrives := func(p Peer) bool { return uses(p) && p.Inbound.Tun.Tried && p.Inbound.Tun.Error == "" }
+	lost := func(p Peer) bool { return uses(p) && p.Inbound.Tun.Error != "" }
 	if m.Lacks != "" && slices.ContainsFunc(m.Peers, lost) && !slices.ContainsFunc(m.Peers, arrives) {
 		f.fail(CheckReach, self, "none of its interfaces has its data path address "+m.Lacks+", and no packet to that address arrives here",
 			`unless NAT is meant to forward it, run "shoal swarm leave" here, and join with the right --data-path-addr`)
