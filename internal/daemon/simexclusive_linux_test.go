@@ -278,8 +278,10 @@ func (o *simOwner) recovers() bool {
 		}
 		o.change(o.w.over, -1)
 		for t := range l.m.store.View().Tasks.All() {
-			if n := o.w.holders.last(); n != nil && t.Expected() && t.Status.State == swarm.TaskStateRunning && n.engine.running()[t.ID] {
-				return true
+			for _, n := range o.w.workers {
+				if n.id == t.NodeID && t.Expected() && t.Status.State == swarm.TaskStateRunning && n.engine.running()[t.ID] {
+					return true
+				}
 			}
 		}
 	}
