@@ -280,8 +280,8 @@ func TestAddressesInsideLeaveThroughTheDeviceAlone(t *testing.T) {
 	}
 }
 
+// TestThePortIsTaken runs alone: a process that another test forks keeps a closed socket open until its exec.
 func TestThePortIsTaken(t *testing.T) {
-	t.Parallel()
 	n := nodes(t, testbed.Start(t, 1, testbed.WithoutEngines()).Host(0))[0]
 	var other net.PacketConn
 	err := n.host.OnNetwork(func() error {
