@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,14 +73,14 @@ func TestHandshakesTakeTurns(t *testing.T) {
 func TestAFullPortWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turns := newTurns()
-		kept := 0
+		var kept atomic.Int64
 		all := make([]*turn, cap(turns.begun))
 		for i := range all {
 			all[i] = &turn{of: turns, keep: func(k bool) {
 				if k {
-					kept++
+					kept.Add(1)
 				} else {
-					kept--
+					kept.Add(-1)
 				}
 			}}
 			_, _ = all[i].read(sends{}, nil)
@@ -88,20 +89,20 @@ func TestAFullPortWaits(t *testing.T) {
 		accepted := false
 		go func() { turns.room(); accepted = true }()
 		synctest.Wait()
-		if accepted || kept != len(all) {
-			t.Errorf("accepted one more: %t; %d of %d handshakes are kept", accepted, kept, len(all))
+		if accepted || int(kept.Load()) != len(all) {
+			t.Errorf("accepted one more: %t; %d of %d handshakes are kept", accepted, kept.Load(), len(all))
 		}
 		begin := time.Now()
 		go func() { _, _ = all[0].read(sends{after: time.Minute}, nil) }()
 		turns.room()
-		if late := time.Since(begin); late != answerTime || kept != len(all)-1 {
-			t.Errorf("after %s, %d handshakes are kept", late, kept)
+		if late := time.Since(begin); late != answerTime || int(kept.Load()) != len(all)-1 {
+			t.Errorf("after %s, %d handshakes are kept", late, kept.Load())
 		}
 		time.Sleep(time.Hour)
 		for _, one := range all {
 			one.end()
 		}
-		if n := kept + len(turns.running) + len(turns.begun); n != 0 {
+		if n := int(kept.Load()) + len(turns.running) + len(turns.begun); n != 0 {
 			t.Errorf("%d places are still held", n)
 		}
 	})

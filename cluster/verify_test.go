@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -32,31 +33,37 @@ func (*lateAnswers) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
+// heldUp returns a leader with a long lease, for which an answer waits on both connections to each follower.
+func heldUp(t *testing.T, followers ...string) (*group, *member, *lateAnswers) {
+	t.Helper()
+	g := &group{dir: t.TempDir(), members: map[string]*member{}}
+	_, transport := raft.NewInmemTransport("n1")
+	late := &lateAnswers{InmemTransport: transport, release: make(chan struct{})}
+	cfg := g.config("n1", Bootstrap)
+	cfg.Transport = func() (raft.Transport, error) { return late, nil }
+	cfg.Links = func(string) link.Link { return link.Link{RoundTrip: time.Second} }
+	leader := startMember(t, cfg)
+	leader.transport, g.members["n1"] = transport, leader
+	leader.waitLeader(t)
+	for _, id := range followers {
+		g.start(t, id, Join)
+		if err := leader.AddVoter(deadline(t), id); err != nil {
+			t.Fatal(err)
+		}
+	}
+	time.Sleep(2 * linksEvery) // simulated time; its lease is long then
+	if err := leader.VerifyLeader(deadline(t)); err != nil {
+		t.Fatal(err)
+	}
+	late.holding.Store(true)
+	eventually(t, "the answers wait", func() bool { return int(late.held.Load()) == 2*len(followers) })
+	return g, leader, late
+}
+
 // TestLateAnswersConfirmNoLeader: a leader whose lease outlasts an election gets answers from before it.
 func TestLateAnswersConfirmNoLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		g := &group{dir: t.TempDir(), members: map[string]*member{}}
-		_, transport := raft.NewInmemTransport("n1")
-		late := &lateAnswers{InmemTransport: transport, release: make(chan struct{})}
-		cfg := g.config("n1", Bootstrap)
-		cfg.Transport = func() (raft.Transport, error) { return late, nil }
-		cfg.Links = func(string) link.Link { return link.Link{RoundTrip: time.Second} }
-		old := startMember(t, cfg)
-		old.transport, g.members["n1"] = transport, old
-		old.waitLeader(t)
-		for _, id := range []string{"n2", "n3"} {
-			g.start(t, id, Join)
-			if err := old.AddVoter(deadline(t), id); err != nil {
-				t.Fatal(err)
-			}
-		}
-		time.Sleep(2 * linksEvery) // its lease is long then
-		if err := old.VerifyLeader(deadline(t)); err != nil {
-			t.Fatal(err)
-		}
-
-		late.holding.Store(true)
-		eventually(t, "an answer waits on both connections to each follower", func() bool { return late.held.Load() == 4 })
+		g, old, late := heldUp(t, "n2", "n3")
 		g.isolate(old)
 		delete(g.members, "n1")
 		g.leader(t).mustApply(t, "news")
@@ -68,6 +75,20 @@ func TestLateAnswersConfirmNoLeader(t *testing.T) {
 		defer cancel()
 		if old.VerifyLeader(ctx) == nil {
 			t.Errorf("confirmed as the leader, with %q", old.machine.all())
+		}
+	})
+}
+
+// TestVerifyLeaderWaitsForNoRemovedVoter: the only follower gives no answer but late ones, and is then removed.
+func TestVerifyLeaderWaitsForNoRemovedVoter(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g, leader, late := heldUp(t, "n2")
+		g.isolate(leader)
+		time.AfterFunc(100*time.Millisecond, func() { close(late.release) })
+		ctx, removed := deadline(t), make(chan error, 1)
+		time.AfterFunc(500*time.Millisecond, func() { removed <- leader.RemoveServer(ctx, "n2") })
+		if err := errors.Join(leader.VerifyLeader(ctx), <-removed); err != nil {
+			t.Error(err)
 		}
 	})
 }
