@@ -11,6 +11,9 @@ import (
 // udpSocket is wireguard-go's socket, made fit for both IP versions at once. That one reuses the memory of
 // destination addresses, and after an IPv4 address it fills in only four bytes of an IPv6 address: the packet
 // goes to a stranger. So each version sends through a value of its own, and both have the same sockets.
+//
+// wireguard-go watches routes only for its own type. With this one, packets to a peer keep their interface
+// after a route has changed, until one of that peer arrives by another, or a handshake is repeated.
 type udpSocket struct {
 	conn.Bind                                // never opened: for the methods that need no socket
 	open      atomic.Pointer[bindsByVersion] // nil unless it is open
