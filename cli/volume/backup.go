@@ -3,7 +3,6 @@ package volume
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -17,24 +16,12 @@ import (
 	"shoal/internal/api"
 )
 
-// targetFlags say how to get into a target.
-func targetFlags(more ...*flags.Flag) flags.Set {
-	return append(more,
-		command.PassphraseFlag(),
-		flags.Var("ssh-key", "", "file", "Private key for an SSH target, without a passphrase", readKey),
-		flags.Text("ssh-host-key", "", `Public key of an SSH target, such as "ssh-ed25519 AAAA..."; otherwise the first one that it shows`),
-		flags.Text("s3-endpoint", "", "URL of an S3 server (default $AWS_ENDPOINT_URL, or that of AWS)"),
-		flags.Text("s3-region", "", "Region of an S3 bucket (default $AWS_REGION, or us-east-1)"),
-		flags.Var("s3-ca", "", "pem-file", "Root certificate of an S3 server with a private authority", command.ReadPEM),
-	)
-}
-
-func readKey(path string) (string, error) {
-	raw, err := command.ReadText(path)
-	if err == nil && !strings.Contains(string(raw), "PRIVATE KEY") {
-		err = errors.New("it has no private key; a public one ends in .pub, and the private one has the same name without")
+func backupCommands() []command.Spec {
+	return []command.Spec{
+		{Name: "backup", Args: "VOLUME [TARGET]", Usage: "Save a volume to a directory, an SSH host or S3, now and by a schedule", Flags: backupFlags(), Arity: upToTwo, Run: runBackup},
+		{Name: "backups", Args: "VOLUME [TARGET]", Usage: "List the backups of a volume", Flags: listFlags(), Arity: upToTwo, Run: runBackups},
+		{Name: "restore", Args: "VOLUME [TARGET]", Usage: "Make a backup the data of a volume", Flags: restoreFlags(), Arity: upToTwo, Run: runRestore},
 	}
-	return strings.TrimSpace(strings.ReplaceAll(string(raw), "\r\n", "\n")) + "\n", err
 }
 
 func backupFlags() flags.Set {
@@ -72,18 +59,8 @@ func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupReques
 		}
 		return r, err
 	}
-	r.Target = api.BackupTarget{URL: strings.TrimSpace(in.Args[1]), SSHKey: in.Text("ssh-key"), SSHHostKey: in.Text("ssh-host-key")}
-	if r.Target.URL == "" {
-		return r, errors.New("the TARGET is empty: name a directory, ssh://USER@HOST/PATH or s3://BUCKET/PREFIX")
-	}
-	if t := &r.Target; strings.HasPrefix(strings.ToLower(t.URL), "s3:") {
-		t.S3Endpoint = cmp.Or(in.Text("s3-endpoint"), command.Env("AWS_ENDPOINT_URL_S3", command.Env("AWS_ENDPOINT_URL", "")))
-		t.S3Region = cmp.Or(in.Text("s3-region"), command.Env("AWS_REGION", command.Env("AWS_DEFAULT_REGION", "")))
-		t.S3AccessKey, t.S3SecretKey, t.S3Token = command.Env("AWS_ACCESS_KEY_ID", ""), command.Env("AWS_SECRET_ACCESS_KEY", ""), command.Env("AWS_SESSION_TOKEN", "")
-		t.Certificates = in.Text("s3-ca")
-		if t.S3AccessKey == "" || t.S3SecretKey == "" {
-			return r, errors.New("an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of this command")
-		}
+	if r.Target, err = readTarget(in, in.Args[1]); err != nil {
+		return r, err
 	}
 	r.Passphrase, err = cli.Passphrase(in, isNew, false)
 	return r, err

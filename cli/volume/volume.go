@@ -21,17 +21,13 @@ func pathOf(name string) string { return base + "/" + url.PathEscape(name) }
 
 // Commands are those of "shoal volume".
 func Commands() []command.Spec {
-	upToTwo := command.Arity{Min: 1, Max: 2}
-	return []command.Spec{
+	return append([]command.Spec{
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List the volumes of services", Arity: command.None, Run: runList,
 			Flags: flags.Set{flags.Filters(`Provide filter values ("name", "node", "service" or "stack")`), flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")},
 		},
 		{Name: "inspect", Args: "VOLUME [VOLUME...]", Usage: "Display detailed information on one or more volumes", Flags: command.InspectFlags(), Arity: command.AtLeastOne, Run: runInspect},
-		{
-			Name: "move", Args: "VOLUME [[VOLUME...] NODE]", Usage: "Move volumes to another node, with the services that mount them", Arity: command.AtLeastOne, Run: runMove,
-			Flags: flags.Set{flags.Bool("all", "a", "Also move the other volumes and services that are tied to it"), limitFlag(), detachFlag()},
-		},
+		moveCommand(),
 		{
 			Name: "failover", Args: "VOLUME [NODE]", Usage: "Go on with a copy, as the volume's home is lost", Arity: upToTwo, Run: runFailover,
 			Flags: flags.Set{flags.Bool("force", "f", "Go back to the data of the copy although the home is not lost"), detachFlag()},
@@ -45,9 +41,6 @@ func Commands() []command.Spec {
 				flags.List("label-rm", "", "Remove a label"),
 			},
 		},
-		{Name: "backup", Args: "VOLUME [TARGET]", Usage: "Save a volume to a directory, an SSH host or S3, now and by a schedule", Flags: backupFlags(), Arity: upToTwo, Run: runBackup},
-		{Name: "backups", Args: "VOLUME [TARGET]", Usage: "List the backups of a volume", Flags: listFlags(), Arity: upToTwo, Run: runBackups},
-		{Name: "restore", Args: "VOLUME [TARGET]", Usage: "Make a backup the data of a volume", Flags: restoreFlags(), Arity: upToTwo, Run: runRestore},
 		{Name: "cancel", Args: "VOLUME [VOLUME...]", Usage: "End the move, backup or restore of one or more volumes", Arity: command.AtLeastOne, Run: runCancel},
 		{
 			Name: "rm", Aliases: []string{"remove"}, Args: "VOLUME [VOLUME...]", Usage: "Delete one or more volumes that no service mounts, with their copies", Arity: command.AtLeastOne, Run: runRemove,
@@ -56,8 +49,10 @@ func Commands() []command.Spec {
 				flags.Bool("keep-data", "", "Delete only the copies: its home keeps the data, as a volume of that node"),
 			},
 		},
-	}
+	}, backupCommands()...)
 }
+
+var upToTwo = command.Arity{Min: 1, Max: 2}
 
 func limitFlag() *flags.Flag {
 	return flags.Var("limit", "", "string", "How fast data is sent at most, such as 50MB/s", api.ParseBandwidth)
@@ -73,14 +68,6 @@ func parseLabel(text string) ([2]string, error) {
 		return [2]string{}, errors.New("must be NAME=VALUE")
 	}
 	return [2]string{name, value}, nil
-}
-
-func runMove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	m := api.VolumeMove{Names: in.Args, All: in.Bool("all"), Limit: flags.Get[uint64](in.Set, "limit")}
-	if last := len(in.Args) - 1; last > 0 {
-		m.Names, m.Node = in.Args[:last], in.Args[last]
-	}
-	return start(ctx, cli, base+"/move", m, in.Bool("detach"))
 }
 
 func runFailover(ctx context.Context, cli *command.CLI, in command.Input) error {

@@ -247,30 +247,4 @@ func (f facts) whyDown(n *api.Node) string {
 	return fmt.Sprintf("%s; tasks that are not replaced (%s): %s", n.Status.Message, api.StayLabel, strings.Join(slices.Compact(names), ", "))
 }
 
-func (f facts) ofVolume(v api.VolumeStatus) (all []condition) {
-	inspect := "volume inspect --pretty " + v.Name
-	switch b := v.Backup; {
-	case b == nil:
-	case b.Problem != "":
-		all = append(all, condition{Alert: alert(kindBackup, v.Name, "the backup of volume "+v.Name+" fails", b.Problem, inspect)})
-	case b.Overdue(f.now):
-		all = append(all, condition{Alert: alert(kindBackup, v.Name, "the backup of volume "+v.Name+" is overdue", "the last one is of "+b.At.UTC().Format(timeFormat), inspect)})
-	}
-	for _, c := range v.Copies {
-		if c.Problem != "" {
-			all = append(all, condition{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" cannot be copied to "+c.Node, c.Problem, inspect), grace: copyGrace})
-			break
-		}
-	}
-	switch at := v.FailedOverAt; {
-	case v.Operation != nil && v.Problem != "":
-		all = append(all, condition{Alert: alert(kindFailover, v.Name, "the data of volume "+v.Name+" does not arrive on "+v.Node, v.Problem, inspect), grace: nodeGrace})
-	case !at.IsZero() && (len(v.Former) > 0 || f.now.Sub(at) < failoverShown): // while a node has data that nobody has looked at
-		c := condition{Alert: alert(kindFailover, v.Name, "volume "+v.Name+" has failed over to "+v.Node, v.Notice, inspect), happened: at}
-		c.Occasion, c.lingers = at.UTC().Format(time.RFC3339Nano), f.now.Sub(at) >= failoverShown
-		all = append(all, c)
-	}
-	return all
-}
-
 const timeFormat = "2006-01-02 15:04 MST"

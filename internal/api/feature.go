@@ -15,12 +15,18 @@ const (
 	FeatureStacks Feature = "stacks"
 	// FeatureBuilds: the node builds images.
 	FeatureBuilds Feature = "builds"
+	// FeatureDataSafety means that the daemon knows the identities of volume data, the trash, and the settings
+	// of volumes, backups and alerts that release fffd74c does not have.
+	FeatureDataSafety Feature = "data-safety"
 )
 
 // Features returns what this release can do on every node. Daemons of release 51ccca4 ask for those
 // before FeatureLabels.
 func Features() []Feature {
-	return []Feature{"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels, FeatureVolumes, FeatureAlerts, FeatureJoinTokens, FeatureStacks, FeatureBuilds, FeatureMetered, FeatureUnderlay}
+	return []Feature{
+		"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels, FeatureVolumes,
+		FeatureAlerts, FeatureJoinTokens, FeatureStacks, FeatureBuilds, FeatureMetered, FeatureUnderlay, FeatureDataSafety,
+	}
 }
 
 // UnknownLabel returns a label of a service or the cluster that a node does not know, by its features; nil if it

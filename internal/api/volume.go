@@ -3,7 +3,6 @@ package api
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -156,66 +155,4 @@ type VolumeOutcome struct {
 	At     time.Time
 	Failed bool `json:",omitempty"`
 	Text   string
-}
-
-// BackupPlan says where and how a volume is backed up. It has secrets, which no API returns.
-type BackupPlan struct {
-	Target     BackupTarget
-	Passphrase string
-	Every      time.Duration `json:",omitempty"` // 0: only at a command
-	Keep       int           `json:",omitempty"` // how many backups; 0 for all
-	Verify     bool          `json:",omitempty"`
-	Limit      uint64        `json:",omitempty"` // bytes per second; 0 is no limit
-}
-
-// BackupTarget is a directory, an SSH host or an S3 bucket, with what it takes to get in.
-type BackupTarget struct {
-	URL          string
-	SSHKey       string `json:",omitempty"`
-	SSHHostKey   string `json:",omitempty"`
-	S3Endpoint   string `json:",omitempty"`
-	S3Region     string `json:",omitempty"`
-	S3AccessKey  string `json:",omitempty"`
-	S3SecretKey  string `json:",omitempty"`
-	S3Token      string `json:",omitempty"`
-	Certificates string `json:",omitempty"` // PEM: the roots of an endpoint with a private authority
-}
-
-// HasPassword reports whether the URL of a target has one before its host.
-func HasPassword(url string) bool {
-	_, rest, isURL := strings.Cut(url, "://")
-	if !isURL {
-		rest = url
-	}
-	user, _, found := strings.Cut(rest, "@")
-	return found && strings.Contains(user, ":") && !strings.HasPrefix(user, "/")
-}
-
-// VolumeBackup is what is known of the backups of a volume.
-type VolumeBackup struct {
-	Plan BackupPlan
-	// At is when the data of the last complete backup was read, and VerifiedAt when one was last read back.
-	At         time.Time `json:",omitzero"`
-	VerifiedAt time.Time `json:",omitzero"`
-	// DueFrom is when the last complete backup of the plan began.
-	DueFrom time.Time `json:",omitzero"`
-	// EarlierAt is set if the volume has got other data than its backups had until then. The plan
-	// removes none from then on.
-	EarlierAt time.Time `json:",omitzero"`
-	// FailedAt and Problem are set if the last attempt of the plan failed.
-	FailedAt time.Time `json:",omitzero"`
-	Problem  string    `json:",omitempty"`
-}
-
-// DataNotice begins the warning of a task that has started with earlier data.
-const DataNotice = "started with earlier data: "
-
-// TaskVolume is a volume with a home that a task mounts.
-type TaskVolume struct {
-	Name string
-	// Expected is set if the node must have the volume: the task does not start with an empty one.
-	Expected bool `json:",omitempty"`
-	// Arriving is set if its data comes after the task's container was created.
-	Arriving bool   `json:",omitempty"`
-	Notice   string `json:",omitempty"` // see Volume
 }

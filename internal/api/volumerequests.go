@@ -55,23 +55,6 @@ type OperationStatus struct {
 	Bytes uint64 `json:",omitempty"` // that this phase has transferred
 }
 
-// BackupStatus is what clients see of a volume's backups.
-type BackupStatus struct {
-	Target     string
-	Every      time.Duration `json:",omitempty"`
-	Keep       int           `json:",omitempty"`
-	Verify     bool          `json:",omitempty"`
-	At         time.Time     `json:",omitzero"`
-	VerifiedAt time.Time     `json:",omitzero"`
-	EarlierAt  time.Time     `json:",omitzero"` // see VolumeBackup
-	Problem    string        `json:",omitempty"`
-}
-
-// Overdue reports whether a whole backup of the schedule has been left out.
-func (b *BackupStatus) Overdue(now time.Time) bool {
-	return b.Every > 0 && now.Sub(b.At) > 2*b.Every+time.Minute
-}
-
 // VolumeMove asks for volumes to get another home.
 type VolumeMove struct {
 	Names []string
@@ -93,31 +76,10 @@ type VolumeChange struct {
 	NoSchedule bool `json:",omitempty"`
 }
 
-// BackupRequest asks for a backup of a volume, for a list of them, or for a restore. Without the URL of
-// a target, it is about the volume's last one.
-type BackupRequest struct {
-	BackupPlan
-	TakeOver bool `json:",omitempty"`
-	// Source is the name that the volume had when it was saved, and Snapshot the ID of one backup.
-	Source   string `json:",omitempty"`
-	Snapshot string `json:",omitempty"`
-	Node     string `json:",omitempty"` // that reads the target
-	Force    bool   `json:",omitempty"` // a restore may replace data
-}
-
 // Started is the answer to a request that starts an operation.
 type Started struct {
 	ID       string
 	Volumes  []string
 	Node     string   `json:",omitempty"`
 	Warnings []string `json:",omitempty"`
-}
-
-// VolumeSnapshot is one backup of a volume.
-type VolumeSnapshot struct {
-	ID    string
-	At    time.Time
-	Bytes uint64
-	Files uint64
-	Added uint64 // bytes that it added to the target
 }

@@ -113,9 +113,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 			s.Former = append(s.Former, api.FormerStatus{Node: survey.NodeName(h.NodeID), Volume: cmp.Or(h.Aside, u.Name), Until: h.Until})
 		}
 	}
-	if b := u.Backup; b != nil {
-		s.Backup = &api.BackupStatus{Target: b.Plan.Target.URL, Every: b.Plan.Every, Keep: b.Plan.Keep, Verify: b.Plan.Verify, At: b.At, VerifiedAt: b.VerifiedAt, EarlierAt: b.EarlierAt, Problem: b.Problem}
-	}
+	s.Backup = backupStatus(u.Backup)
 	switch op := u.Operation; {
 	case op != nil:
 		s.State, s.Operation = doing[op.Kind], &api.OperationStatus{ID: op.ID, Kind: op.Kind, Phase: op.Phase, Node: survey.NodeName(op.To)}

@@ -23,10 +23,7 @@ const versionFile = "version"
 // open opens the backups of a volume at the target of a job. The caller must close the target.
 func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*backup.Repository, *target.Target, error) {
 	t := job.Backup.Target
-	store, err := target.Open(ctx, target.Config{
-		URL: t.URL, SSHKey: []byte(t.SSHKey), SSHHostKey: t.SSHHostKey, CA: []byte(t.Certificates),
-		S3Endpoint: t.S3Endpoint, S3Region: t.S3Region, S3AccessKey: t.S3AccessKey, S3SecretKey: t.S3SecretKey, S3SessionToken: t.S3Token,
-	})
+	store, err := target.Open(ctx, target.ConfigOf(t))
 	if errors.Is(err, target.ErrHostKey) {
 		err = fmt.Errorf("%w; if that is right, name the new one with --ssh-host-key", err)
 	}

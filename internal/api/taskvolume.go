@@ -1,0 +1,14 @@
+package api
+
+// DataNotice begins the warning of a task that has started with earlier data.
+const DataNotice = "started with earlier data: "
+
+// TaskVolume is a volume with a home that a task mounts.
+type TaskVolume struct {
+	Name string
+	// Expected is set if the node must have the volume: the task does not start with an empty one.
+	Expected bool `json:",omitempty"`
+	// Arriving is set if its data comes after the task's container was created.
+	Arriving bool   `json:",omitempty"`
+	Notice   string `json:",omitempty"` // see Volume
+}
