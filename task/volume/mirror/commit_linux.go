@@ -25,11 +25,14 @@ func (r *Replica) Commit(version string) error {
 	if err := checkVersion(version); err != nil {
 		return err
 	}
-	u, x := r.received, r.complete
-	r.received, r.complete = nil, nil
+	u, d := r.received, r.direct
+	r.received, r.direct = nil, nil
 	switch {
-	case x != nil:
-		return r.save(*x, version)
+	case d != nil:
+		if err := r.finishDirect(d); err != nil {
+			return err
+		}
+		return r.save(*d.result, version)
 	case u == nil:
 		return fmt.Errorf("commit %s: nothing was received", r.dir)
 	}
@@ -118,7 +121,7 @@ func (r *Replica) replay(u *update, p plan, version string) error {
 		return err
 	}
 	defer dir.Close()
-	x, err := r.apply(dir, u, p, false, func() error {
+	x, err := r.apply(dir, u, p, r.index.local, false, func() error {
 		if len(u.written) == 0 {
 			return nil
 		}

@@ -90,7 +90,8 @@ func (u *update) space(p plan) int64 {
 
 // apply carries out a plan in dir, with content in between, and returns the new index.
 // The tree is then on disk. With syncAll, that includes files which the plan does not name.
-func (r *Replica) apply(dir *tree.Dir, u *update, p plan, syncAll bool, content func() error) (index, error) {
+// local has the stamps that u.old had in dir.
+func (r *Replica) apply(dir *tree.Dir, u *update, p plan, local []tree.Stamp, syncAll bool, content func() error) (index, error) {
 	for from, to := range u.renamed { // before their old names are removed
 		r.step()
 		if err := dir.Rename(from, to); err != nil {
@@ -117,7 +118,7 @@ func (r *Replica) apply(dir *tree.Dir, u *update, p plan, syncAll bool, content 
 			for u.old[old].Path != f.Path { // what is not put was there before
 				old++
 			}
-			x.local[i] = r.index.local[old]
+			x.local[i] = local[old]
 			continue
 		}
 		var err error

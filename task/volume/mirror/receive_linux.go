@@ -21,7 +21,7 @@ func (r *Replica) WriteIndex(ctx context.Context, w io.Writer) error {
 	if r.failed != nil {
 		return r.failed
 	}
-	r.offered, r.received, r.complete = 0, nil, nil
+	r.offered, r.received, r.direct = 0, nil, nil
 	err := r.refresh(ctx)
 	if err == nil {
 		r.offered, err = (&index{files: r.index.files}).write(w)
@@ -37,7 +37,7 @@ type ReceiveOptions struct {
 
 // Receive reads the answer to the last WriteIndex, which may still be running, and returns
 // when it is on disk. The tree and version of the copy stay as they are until Commit. Only
-// a copy without a version has its tree written at once.
+// a copy without a version has the content of its files written at once.
 // ctx does not interrupt a read that blocks.
 func (r *Replica) Receive(ctx context.Context, stream io.Reader, o ReceiveOptions) (Stats, error) {
 	u, err := r.receive(ctx, stream, o)
@@ -99,10 +99,39 @@ func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader, o Re
 	if err != nil {
 		return nil, err
 	}
-	// What an interrupted copy has left may not be on disk yet.
-	x, err := r.apply(dir, u, u.plan(), len(u.old) > 0, func() error { return nil })
-	if err == nil {
-		r.complete = &x
+	d := &direct{update: u, plan: u.plan(), local: r.index.local}
+	// Files are removed only by Commit, because the caller may refuse a tree that has shrunk.
+	if len(d.plan.remove) == 0 {
+		if err := r.finishDirect(d); err != nil {
+			return nil, err
+		}
 	}
-	return u, err
+	r.direct = d
+	return u, nil
+}
+
+// direct is an answer whose content was written to the tree, without a journal.
+type direct struct {
+	update *update
+	plan   plan
+	local  []tree.Stamp // the stamps that update.old had in the tree
+	result *index       // set when the plan has been applied
+}
+
+// finishDirect applies the plan of d, unless that is done already.
+func (r *Replica) finishDirect(d *direct) error {
+	if d.result != nil {
+		return nil
+	}
+	dir, err := tree.Open(r.path(dataName))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	syncAll := len(d.update.old) > 0 // what an interrupted copy has left may not be on disk yet
+	x, err := r.apply(dir, d.update, d.plan, d.local, syncAll, func() error { return nil })
+	if err == nil {
+		d.result = &x
+	}
+	return err
 }

@@ -35,7 +35,7 @@ type Replica struct {
 	index    index
 	offered  uint64  // the checksum of the index that WriteIndex wrote
 	received *update // by Receive into the journal
-	complete *index  // by Receive into the tree
+	direct   *direct // by Receive into the tree
 	failed   error   // of a commit that has begun, and that only Open can finish
 }
 
