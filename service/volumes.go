@@ -61,9 +61,12 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 	switch {
 	case vol.State == api.VolumeRemoving:
 		waitFor("is being removed")
+	case len(vol.Conflict) > 0 && (op == nil || op.Phase == api.PhaseCopying):
+		waitFor("needs a decision: %s", cmp.Or(vol.Problem, "its data has diverged"))
+		p.hold = true
 	case vol.State == api.VolumeLocating && vol.Problem != "":
 		waitFor("has no home: %s", vol.Problem)
-	case vol.State == api.VolumeLocating:
+	case vol.State == api.VolumeLocating, awaitsVerification(v, vol):
 		p.wait = true
 	case op == nil || op.Kind == api.OperationBackup:
 	case op.Phase == api.PhaseArriving && vol.Problem != "":
@@ -87,6 +90,15 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 	}
 }
 
+// awaitsVerification reports whether the home of a volume is back, and has not reported its data yet.
+func awaitsVerification(v *store.View, vol *api.Volume) bool {
+	if op := vol.Operation; !vol.Unverified || op != nil && op.Phase != api.PhaseCopying {
+		return false
+	}
+	n, ok := v.Nodes.Get(vol.Home)
+	return ok && n.Status.State == swarm.NodeStateReady
+}
+
 // restrict adds a pin to what a task asks of a node.
 func (p pin) restrict(v *store.View, q scheduler.Request) scheduler.Request {
 	if len(p.volumes) > 0 {
@@ -98,11 +110,14 @@ func (p pin) restrict(v *store.View, q scheduler.Request) scheduler.Request {
 // taskVolumes returns what the node of a task has to know of its volumes.
 func (p pin) taskVolumes() (out []api.TaskVolume) {
 	for _, vol := range p.volumes {
-		t := api.TaskVolume{Name: vol.Name, Expected: vol.Created}
+		t := api.TaskVolume{Name: vol.Name, Expected: vol.Created, MayShrink: vol.Settings().MayShrink}
 		if op := vol.Operation; op != nil && op.Phase != api.PhaseCopying {
 			t.Expected, t.Arriving, t.Notice = false, true, op.Notice
-		} else if vol.Fresh {
-			t.Notice = vol.Notice
+		} else {
+			t.Data, t.Identified = vol.Data, vol.Identified
+			if vol.Fresh {
+				t.Notice = vol.Notice
+			}
 		}
 		out = append(out, t)
 	}

@@ -2,11 +2,14 @@ package task
 
 // Volume is a named volume of an engine.
 type Volume struct {
+	Name string
 	// Dir has its data, if Driver is "".
 	Dir string
 	// Driver is set if that keeps the data elsewhere; see api.DriverKeepsData.
 	Driver string
 	Labels map[string]string
+	// Prunable is set if "docker volume prune" removes the volume once no container has it.
+	Prunable bool
 }
 
 // VolumeUser is a running container that mounts a volume.

@@ -21,6 +21,9 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := which.Validate(map[string]bool{"name": true, "node": true, "service": true, "stack": true}); err != nil {
 		return fmt.Errorf("%w: there are name, node, service and stack", err)
 	}
+	if in.Bool("trash") {
+		return listTrash(ctx, cli, in)
+	}
 	var all []api.VolumeStatus
 	if err := cli.Ask(ctx, http.MethodGet, fmt.Sprintf("%s?size=%t", base, !in.Bool("quiet")), nil, &all); err != nil {
 		return err
@@ -39,6 +42,7 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 			fmt.Fprintf(cli.Err, "%s: %s\n", s.Name, problem)
 		}
 	}
+	noteTrash(ctx, cli, in)
 	return nil
 }
 
@@ -72,7 +76,7 @@ func copies(s api.VolumeStatus) string {
 		}
 	}
 	text := fmt.Sprintf("%d/%d", 1+len(complete), s.WantedCopies)
-	if s.State == "down" || s.State == "missing" {
+	if s.State == "down" || s.State == api.VolumeStateMissing {
 		text = fmt.Sprintf("%d/%d", len(complete), s.WantedCopies)
 	}
 	if len(complete) > 0 {

@@ -24,12 +24,17 @@ func Commands() []command.Spec {
 	return append([]command.Spec{
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List the volumes of services", Arity: command.None, Run: runList,
-			Flags: flags.Set{flags.Filters(`Provide filter values ("name", "node", "service" or "stack")`), flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")},
+			Flags: flags.Set{
+				flags.Filters(`Provide filter values ("name", "node", "service" or "stack")`),
+				flags.Text("format", "", format.Usage),
+				flags.Bool("quiet", "q", "Only display names"),
+				flags.Bool("trash", "", "List the data in the trash instead"),
+			},
 		},
 		{Name: "inspect", Args: "VOLUME [VOLUME...]", Usage: "Display detailed information on one or more volumes", Flags: command.InspectFlags(), Arity: command.AtLeastOne, Run: runInspect},
 		moveCommand(),
 		{
-			Name: "failover", Args: "VOLUME [NODE]", Usage: "Go on with a copy, as the volume's home is lost", Arity: upToTwo, Run: runFailover,
+			Name: "failover", Args: "VOLUME [NODE]", Usage: "Promote a volume replica after the volume's node has failed", Arity: upToTwo, Run: runFailover,
 			Flags: flags.Set{flags.Bool("force", "f", "Go back to the data of the copy although the home is not lost"), detachFlag()},
 		},
 		{
@@ -41,9 +46,11 @@ func Commands() []command.Spec {
 				flags.List("label-rm", "", "Remove a label"),
 			},
 		},
+		{Name: "confirm", Args: "VOLUME [VOLUME...]", Usage: "Accept that a volume is now empty or far smaller than before", Arity: command.AtLeastOne, Run: runConfirm},
+		undeleteCommand(),
 		{Name: "cancel", Args: "VOLUME [VOLUME...]", Usage: "End the move, backup or restore of one or more volumes", Arity: command.AtLeastOne, Run: runCancel},
 		{
-			Name: "rm", Aliases: []string{"remove"}, Args: "VOLUME [VOLUME...]", Usage: "Delete one or more volumes that no service mounts, with their copies", Arity: command.AtLeastOne, Run: runRemove,
+			Name: "rm", Aliases: []string{"remove"}, Args: "VOLUME [VOLUME...]", Usage: "Delete volumes that no service mounts, with their volume replicas, or data in the trash", Arity: command.AtLeastOne, Run: runRemove,
 			Flags: flags.Set{
 				flags.Bool("force", "f", "Leave behind what nodes have that cannot delete it now"),
 				flags.Bool("keep-data", "", "Delete only the copies: its home keeps the data, as a volume of that node"),
@@ -86,12 +93,19 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/update", change, nil) })
 }
 
+func runConfirm(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/confirm", nil, nil) })
+}
+
 func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/cancel", nil, nil) })
 }
 
 func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error {
+		if strings.HasPrefix(name, api.TrashPrefix) {
+			return cli.Ask(ctx, http.MethodDelete, trashPathOf(name), nil, nil)
+		}
 		remove := func() error {
 			return cli.Ask(ctx, http.MethodDelete, fmt.Sprintf("%s?force=%t&keep-data=%t", pathOf(name), in.Bool("force"), in.Bool("keep-data")), nil, nil)
 		}

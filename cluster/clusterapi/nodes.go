@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -151,8 +152,35 @@ func RemoveNode(ctx context.Context, c *control.Control, ref string, force bool)
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 				"node %s is not down and can't be removed: run 'shoal swarm leave' on %s, or stop its daemon, and try again once it is DOWN; --force removes it as it is, and replaces its tasks", n.ID, cmp.Or(n.Description.Hostname, n.ID)))
 		}
+		if !force {
+			if err := holdsNoVolume(&tx.View, n); err != nil {
+				return err
+			}
+		}
 		return tx.Delete(api.KindNode, n.ID)
 	})
+}
+
+// holdsNoVolume returns an error if a node is the home of volumes with data. Without the node, these would
+// fail over to older replicas, or lose their data.
+func holdsNoVolume(v *store.View, n *api.Node) error {
+	var names []string
+	for vol := range v.Volumes.All() {
+		if vol.Home == n.ID && vol.Created && vol.State != api.VolumeRemoving {
+			names = append(names, vol.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	if most := 5; len(names) > most {
+		names = append(names[:most], fmt.Sprintf("%d more", len(names)-most))
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+		"node %s has the data of volume %s. If the machine still has the data, start it or join it again, and shoal finds the data. "+
+			"If the machine is lost, add --force: volumes then fail over to their volume replicas, without the latest writes, or wait for a restore",
+		cmp.Or(n.Description.Hostname, n.ID), strings.Join(names, ", ")))
 }
 
 // demotionTime is how long a removal waits for a demotion in progress.

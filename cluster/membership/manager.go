@@ -101,7 +101,9 @@ type ManagerConfig struct {
 	Client        *rpc.Client
 	// Connected returns the nodes that have a session with this manager.
 	Connected func() []string
-	Log       *zap.Logger
+	// OnRecovery changes the state after a restore or a forced new cluster, before the leader acts on it. It may be nil.
+	OnRecovery func(tx *store.Tx, now time.Time) error
+	Log        *zap.Logger
 }
 
 // Manager runs a manager's part of membership: it tracks leadership, keeps raft's

@@ -163,7 +163,10 @@ func (m *Manager) demoteOthers(ctx context.Context) error {
 				return err
 			}
 		}
-		return nil
+		if m.cfg.OnRecovery == nil {
+			return nil
+		}
+		return m.cfg.OnRecovery(tx, time.Now())
 	})
 	if err != nil {
 		return fmt.Errorf("give up the other managers: %w", err)

@@ -1,19 +1,49 @@
 package alert
 
 import (
+	"fmt"
 	"time"
 
 	"shoal/internal/api"
 )
 
+// kindVolume is the kind of alerts about data that is missing or has diverged.
+const kindVolume = "volume"
+
+// replicaGrace outlasts the time after which another node takes over a replica whose node is down.
+const replicaGrace = 20 * time.Minute
+
+func countAvailable(replicas []api.CopyStatus) (n int) {
+	for _, c := range replicas {
+		if !c.Down {
+			n++
+		}
+	}
+	return n
+}
+
 func (f facts) ofVolume(v api.VolumeStatus) (all []condition) {
 	inspect := "volume inspect --pretty " + v.Name
 	all = f.ofBackups(v)
+	switch {
+	case v.State == api.VolumeStateConflict:
+		all = append(all, condition{Alert: alert(kindVolume, v.Name, "a user has to choose the data of volume "+v.Name, v.Problem, inspect)})
+	case v.State == api.VolumeStateMissing && (len(v.Services) > 0 || len(v.Copies) > 0):
+		all = append(all, condition{Alert: alert(kindVolume, v.Name, "volume "+v.Name+" has lost its data", v.Problem, inspect)})
+	}
 	for _, c := range v.Copies {
+		if c.Shrunk {
+			all = append(all, condition{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" has shrunk, and is no longer replicated", c.Problem, inspect)})
+			break
+		}
 		if c.Problem != "" {
 			all = append(all, condition{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" cannot be copied to "+c.Node, c.Problem, inspect), grace: copyGrace})
 			break
 		}
+	}
+	if has := 1 + countAvailable(v.Copies); v.Node != "" && v.Problem == "" && has < v.WantedCopies {
+		reason := fmt.Sprintf("it should be on %d nodes, and is on %d", v.WantedCopies, has)
+		all = append(all, condition{Alert: alert(kindVolume, v.Name, "a replica of volume "+v.Name+" is missing", reason, inspect), grace: replicaGrace})
 	}
 	switch at := v.FailedOverAt; {
 	case v.Operation != nil && v.Problem != "":

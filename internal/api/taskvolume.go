@@ -11,4 +11,9 @@ type TaskVolume struct {
 	// Arriving is set if its data comes after the task's container was created.
 	Arriving bool   `json:",omitempty"`
 	Notice   string `json:",omitempty"` // see Volume
+	// Data and Identified are those of the Volume.
+	Data       DataIdentity `json:",omitzero"`
+	Identified bool         `json:",omitempty"`
+	// MayShrink is set if the volume may be empty although it had data; see ShrinkLabel.
+	MayShrink bool `json:",omitempty"`
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -24,6 +25,19 @@ type Volume struct {
 	Home string `json:",omitempty"`
 	// Created is set once the engine of its home has the volume. From then on, it must not be missing.
 	Created bool `json:",omitempty"`
+	// Data identifies the generation of data that the home should have. Identified is set once the home has
+	// stored that identity.
+	Data       DataIdentity `json:",omitzero"`
+	Identified bool         `json:",omitempty"`
+	// Lost says why the home no longer has the data; "" if it has.
+	Lost string `json:",omitempty"`
+	// Unverified is set while this record may be out of date, such as after a restore of the cluster. No task
+	// starts and no data is deleted until the nodes have reported what they have.
+	Unverified bool `json:",omitempty"`
+	// Conflict lists the sets of data that a user has to choose from. Tasks do not run until then.
+	Conflict []FoundData `json:",omitempty"`
+	// Purge is set if a user has asked for the removal, so the data does not go to the trash.
+	Purge bool `json:",omitempty"`
 	// Fresh is set from the end of a move, failover or restore until a task runs with the data.
 	Fresh bool `json:",omitempty"`
 	// Notice says where the data is from, if a failover or a restore has set it back in time.
@@ -56,9 +70,19 @@ func (v *Volume) CopyOn(nodeID string) (VolumeCopy, bool) {
 	return v.Copies[i], true
 }
 
-// VolumeMissing says that the home of a volume has lost it, and what to do.
-func VolumeMissing(name, node string) string {
-	return fmt.Sprintf("volume %s is gone from its home %s: if it has a copy, \"shoal volume failover --force\" brings it back, and \"restore\" if it has a backup; \"shoal volume update --force --home %[2]s %[1]s\" starts anew", name, node)
+// Two values of Volume.Lost.
+const (
+	VolumeRemoved   = "it was removed from the engine"
+	VolumeRecreated = "it was removed from the engine, and an empty volume of the same name was created"
+)
+
+// VolumeGoneMarker is part of every message from VolumeMissing, also in release fffd74c.
+const VolumeGoneMarker = " is gone from its home "
+
+// VolumeMissing says that the home of a volume has lost its data, why, and what to do.
+func VolumeMissing(name, node, why string) string {
+	return fmt.Sprintf("volume %s"+VolumeGoneMarker+"%s: %s. Put the data back, promote a volume replica with \"shoal volume failover --force %[1]s\", "+
+		"restore a backup with \"shoal volume restore --force %[1]s\", or use the directory as it is now: \"shoal volume update --force --home %[2]s %[1]s\"", name, node, why)
 }
 
 // VolumeState says whether tasks can use a volume.
@@ -82,6 +106,8 @@ type VolumeCopy struct {
 	Problem string    `json:",omitempty"`
 	// Failures counts those in a row that had another cause than a node that could not be reached.
 	Failures int `json:",omitempty"`
+	// Shrunk is set if the node has refused the last transfer because the volume is now empty or far smaller.
+	Shrunk bool `json:",omitempty"`
 	// Unwanted is set if the copy is to be deleted.
 	Unwanted bool `json:",omitempty"`
 }
@@ -99,7 +125,19 @@ type FormerHome struct {
 
 // AsideName returns the name of the engine's volume that gets the data which a node had until a time.
 func AsideName(volume string, until time.Time) string {
-	return volume + ".until-" + until.UTC().Format("20060102-150405")
+	return volume + asideInfix + until.UTC().Format(asideTimeFormat)
+}
+
+const asideInfix, asideTimeFormat = ".until-", "20060102-150405"
+
+// ParseAsideName is the inverse of AsideName; ok is false for any other name.
+func ParseAsideName(name string) (volume string, until time.Time, ok bool) {
+	i := strings.LastIndex(name, asideInfix)
+	if i < 0 {
+		return "", time.Time{}, false
+	}
+	until, err := time.Parse(asideTimeFormat, name[i+len(asideInfix):])
+	return name[:i], until, err == nil
 }
 
 // VolumeOperation is something that takes a while, and survives a change of leaders. Volumes that move
@@ -113,6 +151,10 @@ type VolumeOperation struct {
 	From  string `json:",omitempty"`
 	To    string `json:",omitempty"`
 	Limit uint64 `json:",omitempty"` // bytes per second; 0 is no limit
+	// Data is the identity that the volume has once its data has arrived.
+	Data DataIdentity `json:",omitzero"`
+	// Undelete names the engine's volume that a restore takes its data from, instead of a backup.
+	Undelete string `json:",omitempty"`
 	// Notice is that of the volume afterwards, and Sent counts the bytes of the earlier phases.
 	Notice string `json:",omitempty"`
 	Sent   uint64 `json:",omitempty"`

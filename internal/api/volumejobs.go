@@ -15,6 +15,12 @@ type VolumeFacts struct {
 	// Others are the names of running containers with the volume that are no tasks.
 	Others []string `json:",omitempty"`
 	Bytes  *uint64  `json:",omitempty"` // nil if it was not measured in time
+	// Data is the identity that is stored next to the data.
+	Data DataIdentity `json:",omitzero"`
+	// Lost says why the volume no longer has the data that it had. Exists and HasData are then false.
+	Lost string `json:",omitempty"`
+	// Replica is set if the node has a replica of the volume.
+	Replica *ReplicaFacts `json:",omitempty"`
 }
 
 // NodeVolumes is the answer of a node about some volumes.
@@ -23,6 +29,10 @@ type NodeVolumes struct {
 	Free    uint64                 // bytes on the file system of the engine's volumes
 	// Owners tells apart how engines map the users of containers to those of the host.
 	Owners string `json:",omitempty"`
+	// Trash and Aside are only part of an inventory, which is the answer to a question without names. Aside
+	// lists the volumes with data that was set aside; see AsideName.
+	Trash []TrashEntry `json:",omitempty"`
+	Aside []string     `json:",omitempty"`
 }
 
 // VolumeAnswers are those of the nodes that have answered, by their IDs.
@@ -50,10 +60,17 @@ type VolumeJob struct {
 	Limit  uint64 `json:",omitempty"`
 	Pause  bool   `json:",omitempty"` // containers pause while the last changes are read
 	Final  bool   `json:",omitempty"` // no container may use the volumes
+	// Guarded is set for a transfer that must not replace a replica with far less data.
+	Guarded bool `json:",omitempty"`
 	// Until is part of the name of what the job sets aside; see AsideName.
 	Until time.Time `json:",omitzero"`
 	// Restored is set if what becomes the volume was restored, not copied.
 	Restored bool `json:",omitempty"`
+	// Undelete names the engine's volume whose data becomes the volume; see VolumeOperation.
+	Undelete string `json:",omitempty"`
+	// Purge deletes data at once, instead of moving it to the trash. Reason says why it goes there.
+	Purge  bool   `json:",omitempty"`
+	Reason string `json:",omitempty"`
 
 	Backup    *BackupPlan `json:",omitempty"`
 	ClusterID string      `json:",omitempty"`
@@ -66,6 +83,8 @@ type VolumeJob struct {
 type JobVolume struct {
 	Name   string
 	Labels map[string]string `json:",omitempty"`
+	// Data is the identity that the volume has, or gets by this job. A node gives up no data that it misses.
+	Data DataIdentity `json:",omitzero"`
 }
 
 // JobKind is what a job does.
@@ -79,10 +98,14 @@ const (
 	JobKeepAsCopy JobKind = "keep"        // make the volume a copy
 	JobSetAside   JobKind = "set-aside"   // give the volume's data another name
 	JobDelete     JobKind = "delete"      // delete the volume
+	JobIdentify   JobKind = "identify"    // store the identity of the volume's data
 	JobBackup     JobKind = "backup"      // save the volume to a target
 	JobRestore    JobKind = "restore"     // restore a backup beside the volume
 	JobListBackup JobKind = "list-backup" // list what a target has of the volume
 )
+
+// ShrunkMarker is part of the error of a transfer that was refused because the volume has shrunk.
+const ShrunkMarker = "the volume has shrunk"
 
 // CopyPermission is what a node asks the leader before another one, From, writes its copy of a volume.
 type CopyPermission struct{ Volume, From string }
@@ -94,6 +117,8 @@ type JobResult struct {
 	// Age is how long ago the data that was sent or saved was read last. The clocks of nodes may differ.
 	Age    time.Duration `json:",omitempty"`
 	Paused time.Duration `json:",omitempty"`
+	// Data is the identity that a volume has after JobIdentify.
+	Data DataIdentity `json:",omitzero"`
 	// Aside are the volumes of which data was set aside.
 	Aside     []string         `json:",omitempty"`
 	Snapshots []VolumeSnapshot `json:",omitempty"` // saved, restored or listed

@@ -31,11 +31,18 @@ type VolumeStatus struct {
 	CreatedAt time.Time `json:",omitzero"`
 }
 
+// Values of VolumeStatus.State that need a user's attention.
+const (
+	VolumeStateMissing  = "missing"  // the home has lost the data
+	VolumeStateConflict = "conflict" // a user has to choose the data
+)
+
 // CopyStatus is what clients see of a copy.
 type CopyStatus struct {
 	Node    string
 	At      time.Time `json:",omitzero"` // when its home had this data; zero until it is complete
 	Down    bool      `json:",omitempty"`
+	Shrunk  bool      `json:",omitempty"` // see VolumeCopy
 	Problem string    `json:",omitempty"`
 }
 

@@ -22,6 +22,8 @@ const (
 	PauseLabel        = SettingPrefix + "pause"
 	BeforeBackupLabel = SettingPrefix + "backup.before"
 	AfterBackupLabel  = SettingPrefix + "backup.after"
+	ShrinkLabel       = SettingPrefix + "may-shrink"
+	TrashLabel        = SettingPrefix + "trash"
 )
 
 // VolumeHomesLabel is the label of the cluster that says whether volumes get a home without asking for
@@ -59,15 +61,19 @@ type VolumeSettings struct {
 	NoPause bool
 	// Before and After are shell commands that run in a task around a backup.
 	Before, After string
+	// MayShrink allows the volume to become empty or far smaller without a confirmation, like a queue or a cache.
+	MayShrink bool
+	// Trash is how long nodes keep data of the volume that shoal no longer needs.
+	Trash time.Duration
 }
 
 func volumeLabels() []string {
-	return []string{HomeLabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel, BeforeBackupLabel, AfterBackupLabel}
+	return []string{HomeLabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel, BeforeBackupLabel, AfterBackupLabel, ShrinkLabel, TrashLabel}
 }
 
 // ReadVolumeSettings reads the labels of a volume. With an error, the others have been read all the same.
 func ReadVolumeSettings(labels map[string]string) (s VolumeSettings, first error) {
-	s = VolumeSettings{Copies: 1, CopyEvery: DefaultCopyEvery, Failover: DefaultFailover}
+	s = VolumeSettings{Copies: 1, CopyEvery: DefaultCopyEvery, Failover: DefaultFailover, Trash: DefaultTrashTime}
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		if !strings.HasPrefix(label, SettingPrefix) {
 			continue
@@ -115,6 +121,17 @@ func (s *VolumeSettings) read(label, value string) (err error) {
 			return errors.New("must be a duration such as 10m, or manual")
 		}
 		s.Failover = d
+	case ShrinkLabel:
+		if s.MayShrink, err = strconv.ParseBool(value); err != nil {
+			return errors.New("must be true or false")
+		}
+		return nil
+	case TrashLabel:
+		d, err := parseTrashTime(value)
+		if err == nil {
+			s.Trash = d
+		}
+		return err
 	case BeforeBackupLabel:
 		s.Before = value
 	case AfterBackupLabel:

@@ -11,6 +11,9 @@ func TestReadVolumeSettings(t *testing.T) {
 		"other=1":                                      func(*VolumeSettings) {},
 		"shoal.home=true":                              func(s *VolumeSettings) { s.Home = true },
 		"shoal.home=false":                             func(s *VolumeSettings) { s.NoHome = true },
+		"shoal.may-shrink=true":                        func(s *VolumeSettings) { s.MayShrink = true },
+		"shoal.trash=2d":                               func(s *VolumeSettings) { s.Trash = 48 * time.Hour },
+		"shoal.trash=0":                                func(s *VolumeSettings) { s.Trash = 0 },
 		"shoal.pause=false":                            func(s *VolumeSettings) { s.NoPause = true },
 		"shoal.copies= 5 ":                             func(s *VolumeSettings) { s.Home, s.Copies = true, 5 },
 		"shoal.copies.every=1s":                        func(s *VolumeSettings) { s.Home, s.CopyEvery = true, time.Second },
@@ -19,7 +22,7 @@ func TestReadVolumeSettings(t *testing.T) {
 		"shoal.copies.failover=manual":                 func(s *VolumeSettings) { s.Home, s.Failover, s.Manual = true, 0, true },
 		"shoal.backup.before=a b,shoal.backup.after=c": func(s *VolumeSettings) { s.Home, s.Before, s.After = true, "a b", "c" },
 	} {
-		want := VolumeSettings{Copies: 1, CopyEvery: DefaultCopyEvery, Failover: DefaultFailover}
+		want := VolumeSettings{Copies: 1, CopyEvery: DefaultCopyEvery, Failover: DefaultFailover, Trash: DefaultTrashTime}
 		change(&want)
 		if got, err := ReadVolumeSettings(volumeLabelMap(labels)); err != nil || got != want {
 			t.Errorf("%s: %+v, %v; want %+v", labels, got, err, want)
@@ -30,6 +33,7 @@ func TestReadVolumeSettings(t *testing.T) {
 func TestBadVolumeSettings(t *testing.T) {
 	for labels, want := range map[string]string{
 		"shoal.home=maybe":                "label shoal.home=maybe: must be true or false",
+		"shoal.trash=week":                "label shoal.trash=week: must be a duration such as 7d",
 		"shoal.pause=":                    "must be true or false",
 		"shoal.copies=0":                  "from 1 to 5",
 		"shoal.copies=6":                  "from 1 to 5",

@@ -143,7 +143,7 @@ func (h *host) newMember(plan membership.Plan) *member {
 	}
 
 	parts := membership.Parts{Plan: plan, Heard: heard, Client: c.client, Outside: outside}
-	work := append(l.work(), c.node.Run, outside.Run, muter.Run, client.Run, renewer.Run, l.net.RotateKeys, l.inUse.Run, l.images.Run, builds.Run, l.attachments.RetryStarts,
+	work := append(l.work(), c.node.Run, outside.Run, muter.Run, client.Run, renewer.Run, l.net.RotateKeys, l.inUse.Run, l.images.Run, builds.Run, data.RunTrash, l.attachments.RetryStarts,
 		func(ctx context.Context) error {
 			outbox.Clients(earlierClients()) // before the first Hello
 			return describe.run(ctx)
@@ -261,6 +261,7 @@ func newManager(plan membership.Plan, p *peers, identify func(*http.Request) (st
 	m.commits = gitapi.Leader{Control: m.control, Every: gitapi.Every, SetStatus: git.SetStatus}
 	m.Manager = membership.NewManager(membership.ManagerConfig{
 		Managers: members, Record: plan.Record, FollowedEpoch: followedEpoch, KeyStore: plan.KeyStore, Control: m.control, Client: p.client, Connected: m.sessions.Connected, Log: log,
+		OnRecovery: volumes.AfterRecovery,
 	})
 	m.addresses = func(ctx context.Context) error {
 		return planner.Run(ctx, p.store, plan.Record.Get().NodeID, log.Named("address"))
@@ -313,7 +314,7 @@ func (h *host) newLocal(id membership.Identity, state func() *api.NodeState, ask
 	if fetcher != nil {
 		executor = images.Executor{Executor: h.engine, Fetcher: fetcher}
 	}
-	executor = volume.Executor{Executor: executor, Engine: h.engine}
+	executor = volume.NewExecutor(executor, h.engine)
 	l.worker = task.New(task.Config{
 		Executor: startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started}, Report: reportTo(l.usage.Report, outbox.Report), StateDir: workerDir(h.cfg.DataDir), Log: h.log, Booted: booted(time.Now()),
 		RestoreFiles: h.engine.RestoreFiles, Leases: lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),

@@ -47,3 +47,7 @@ func (s *server) volumeRemove(w http.ResponseWriter, r *request) error {
 	}
 	return done(w, remove(r.Context(), r.control, r.named(), force))
 }
+
+func (s *server) trashList(w http.ResponseWriter, r *request) error {
+	return writeJSON(w, http.StatusOK, volumeapi.Trash(r.Context(), r.control))
+}

@@ -153,7 +153,7 @@ func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (
 	homed := volumesOf(c.View(), p.Stack)
 	for _, vol := range homed {
 		if vol.State != api.VolumeRemoving {
-			note(volumeapi.Remove(ctx, c, vol.Name, false))
+			note(volumeapi.Discard(ctx, c, vol.Name))
 		}
 		note(fmt.Errorf("volume %s is not deleted yet", vol.Name))
 	}
@@ -196,7 +196,7 @@ func deleteLocalVolumes(ctx context.Context, c *control.Control, p *api.StackPre
 			if !facts.Exists || facts.Driver != "" || !ownVolume(p.Stack, name, facts.Labels) {
 				continue
 			}
-			job := api.VolumeJob{Kind: api.JobDelete, Volumes: []api.JobVolume{{Name: name, Labels: facts.Labels}}}
+			job := api.VolumeJob{Kind: api.JobDelete, Volumes: []api.JobVolume{{Name: name, Labels: facts.Labels}}, Reason: "the volume was removed with its preview"}
 			if _, err := c.Volumes.RunVolumeJob(ctx, nodeID, job, func(uint64) {}); err != nil {
 				left = errors.Join(left, fmt.Errorf("node %s: %w", control.NodeName(v, nodeID), err))
 			}

@@ -57,7 +57,8 @@ func notFound(v *store.View, name string) error {
 	svc, isService := v.Services.One(store.ByName, name)
 	for vol := range v.Volumes.All() {
 		if i := slices.IndexFunc(vol.Former, func(h api.FormerHome) bool { return h.Aside == name }); i >= 0 && name != "" {
-			return fmt.Errorf("%w: only the engine of node %s has it, and \"docker volume\" there works with it", err, control.NodeName(v, vol.Former[i].NodeID))
+			return fmt.Errorf("%w: only the engine of node %s has it, and \"docker volume\" there works with it; \"shoal volume undelete %s\" makes it a volume again",
+				err, control.NodeName(v, vol.Former[i].NodeID), name)
 		}
 		if all = append(all, vol.Name); strings.HasSuffix(vol.Name, "_"+name) || isService && slices.Contains(vol.Services, svc.ID) {
 			meant = append(meant, vol.Name)
@@ -82,6 +83,8 @@ func idle(u *volumes.Use) error {
 		return refuse("volume %s is %s: wait for that, or end it with \"shoal volume cancel %[1]s\"", u.Name, doing[u.Operation.Kind])
 	case u.State == api.VolumeShared:
 		return refuse("volume %s needs no home, and shoal does not copy it: its driver says where its data is", u.Name)
+	case len(u.Conflict) > 0:
+		return refuse("volume %s needs a decision: %s", u.Name, u.Problem)
 	case u.State == api.VolumeLocating && u.Problem != "":
 		return refuse("volume %s has no home: %s", u.Name, u.Problem)
 	case u.State != api.VolumeReady:
@@ -128,7 +131,17 @@ func findNode(v *store.View, survey *volumes.Survey, ref string) (string, error)
 func inspect(ctx context.Context, c *control.Control, names []string, measure bool, nodeIDs ...string) (api.VolumeAnswers, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	answers := c.Volumes.InspectVolumes(ctx, names, measure, nodeIDs...)
+	return checkAnswers(c, c.Volumes.InspectVolumes(ctx, names, measure, nodeIDs...), names, nodeIDs...)
+}
+
+// inspectAll is like inspect for one node, but also returns what all other nodes find in time.
+func inspectAll(ctx context.Context, c *control.Control, names []string, nodeID string) (api.VolumeAnswers, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	return checkAnswers(c, c.Volumes.InspectVolumes(ctx, names, false), names, nodeID)
+}
+
+func checkAnswers(c *control.Control, answers api.VolumeAnswers, names []string, nodeIDs ...string) (api.VolumeAnswers, error) {
 	for _, id := range nodeIDs {
 		name := control.NodeName(c.View(), id)
 		if _, ok := answers[id]; !ok {
@@ -146,19 +159,21 @@ func inspect(ctx context.Context, c *control.Control, names []string, measure bo
 // Update changes the settings of a volume, or says which node has its data.
 func Update(ctx context.Context, c *control.Control, name string, change api.VolumeChange) error {
 	var home string
-	var facts api.VolumeFacts
+	var facts map[string]api.VolumeFacts
 	if change.Home != "" {
 		v := c.View()
 		var err error
 		if home, err = findNode(v, volumes.NewSurvey(v), change.Home); err != nil {
 			return err
 		}
-		answers, err := inspect(ctx, c, []string{name}, false, home)
+		answers, err := inspectAll(ctx, c, []string{name}, home)
 		if err != nil {
 			return err
 		}
-		if facts = answers[home].Volumes[name]; !facts.HasData && !change.Force {
-			return refuse("node %s has no data of volume %s: \"shoal volume move\" brings it there from a home that is up; with --force, tasks start with an empty volume, and its copies become empty", change.Home, name)
+		facts = answers.Of(name)
+		if !facts[home].HasData && !change.Force {
+			return refuse("node %s has no data of volume %s: \"shoal volume move\" brings it there from a home that is up; "+
+				"with --force, tasks start with an empty volume, and its volume replicas go to the trash", change.Home, name)
 		}
 	}
 	return update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
@@ -225,42 +240,5 @@ func Cancel(ctx context.Context, c *control.Control, name string) error {
 		g := volumes.Group(slices.DeleteFunc(slices.Clone(survey.Volumes), func(o *volumes.Use) bool { return o.Operation == nil || o.Operation.ID != id }))
 		g.Fail("it was canceled", c.Now())
 		return g, nil
-	})
-}
-
-// Remove has the data of a volume deleted, with its copies. With force, it is forgotten at once if a node
-// with such data cannot be reached. Backups stay.
-func Remove(ctx context.Context, c *control.Control, name string, force bool) error {
-	return remove(ctx, c, name, force, false)
-}
-
-// Forget is like Remove, but the home keeps the data, as a volume of that node alone.
-func Forget(ctx context.Context, c *control.Control, name string, force bool) error {
-	return remove(ctx, c, name, force, true)
-}
-
-func remove(ctx context.Context, c *control.Control, name string, force, keepData bool) error {
-	return c.Update(ctx, func(tx *store.Tx) error {
-		survey := volumes.NewSurvey(&tx.View)
-		u, err := find(c, survey, name)
-		switch {
-		case err != nil:
-			return err
-		case len(u.Users) > 0:
-			return refuse("volume %s is in use by service %s: remove that first, or its mount", name, strings.Join(names(u.Users), ", "))
-		case u.Operation != nil && (u.Problem == "" || !force):
-			return idle(u)
-		case force && (u.State == api.VolumeRemoving && u.Problem != "" || u.Operation != nil):
-			return tx.Delete(api.KindVolume, u.ID)
-		case !keepData || u.Home == "":
-		case u.State == api.VolumeRemoving:
-			return refuse("the data of volume %s is being deleted already", name)
-		case !survey.Up(u.Home):
-			return refuse("%s, so the copies of volume %s may be all that is left: fail over first, or wait for it", survey.Away(u.Home), name)
-		default:
-			u.Edit().Home = ""
-		}
-		u.Edit().State = api.VolumeRemoving
-		return u.Put(tx)
 	})
 }

@@ -3,6 +3,7 @@ package volumeapi
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"shoal/cluster/store"
@@ -17,41 +18,79 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 	if len(m.Names) != 1 {
 		return started, control.Invalid("name one volume: those that are used with it go along")
 	}
-	started.ID = api.NewID()
-	err = update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
-		u, err := find(c, survey, m.Names[0])
+	v := c.View()
+	g, to, err := toFailOver(c, v, volumes.NewSurvey(v), m)
+	if err != nil {
+		return started, err
+	}
+	answers, err := inspectAll(ctx, c, g.Names(), to)
+	if err != nil {
+		return started, err
+	}
+	if err := hasReplicas(v, answers, g, to); err != nil {
+		return started, err
+	}
+	started = api.Started{ID: api.NewID(), Volumes: g.Names(), Node: control.NodeName(v, to)}
+	if why := refusals(v, g)(to); why != "" {
+		started.Warnings = []string{fmt.Sprintf("on node %s, %s", started.Node, why)}
+	}
+	return started, update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
+		m.Node = to
+		g, _, err := toFailOver(c, v, survey, m)
 		if err != nil {
 			return nil, err
 		}
-		g := volumes.GroupOf(u)
-		for _, o := range g {
-			if err := idle(o); err != nil && (o.Operation == nil || o.Operation.Phase != api.PhaseArriving || o.Problem == "") {
-				return nil, err
-			}
+		if !slices.Equal(g.Names(), started.Volumes) {
+			return nil, refuse("volume %s has changed meanwhile: try again", m.Names[0])
 		}
-		to := survey.BestCopy(g)
-		if m.Node != "" {
-			if to, err = findNode(v, survey, m.Node); err != nil {
-				return nil, err
-			}
-		}
-		switch home, _ := v.Nodes.Get(u.Home); {
-		case to == "":
-			return nil, refuse("no node that is up has a complete copy of volume %s; \"shoal volume restore\" brings a backup back", strings.Join(g.Names(), " with "))
-		case g.CopiedAt(to).IsZero() || to == u.Home:
-			return nil, refuse("node %s has no complete copy of volume %s", m.Node, strings.Join(g.Names(), " with "))
-		case m.Force || u.Operation != nil:
-		case survey.Up(u.Home):
-			return nil, refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; if the data there is gone or damaged, --force goes back to that of its copy", survey.NodeName(u.Home), u.Name)
-		case home != nil && home.HostUp:
-			return nil, refuse("the host of node %s answers, so nothing is lost: start its daemon; with --force, the service goes back to the data of its copy", survey.NodeName(u.Home))
-		}
-		started.Volumes, started.Node, started.Warnings = g.Names(), survey.NodeName(to), nil
-		if why := refusals(v, g)(to); why != "" {
-			started.Warnings = []string{fmt.Sprintf("on node %s, %s", started.Node, why)}
-		}
-		survey.FailOver(g, to, started.ID, c.Now().UTC())
+		survey.FailOver(g, to, started.ID, answers, c.Now().UTC())
 		return g, nil
 	})
-	return started, err
+}
+
+// toFailOver returns the volumes that a request fails over, and the node whose replicas they become.
+func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api.VolumeMove) (g volumes.Group, to string, err error) {
+	u, err := find(c, survey, m.Names[0])
+	if err != nil {
+		return nil, "", err
+	}
+	g = volumes.GroupOf(u)
+	for _, o := range g {
+		stuck := o.Operation != nil && o.Operation.Phase == api.PhaseArriving && o.Problem != ""
+		undecided := o.Operation == nil && len(o.Conflict) > 0
+		if err := idle(o); err != nil && !stuck && !undecided {
+			return nil, "", err
+		}
+	}
+	to = survey.BestCopy(g)
+	if m.Node != "" {
+		if to, err = findNode(v, survey, m.Node); err != nil {
+			return nil, "", err
+		}
+	}
+	switch home, _ := v.Nodes.Get(u.Home); {
+	case to == "":
+		err = refuse("no node that is up has a complete copy of volume %s; \"shoal volume restore\" brings a backup back", strings.Join(g.Names(), " with "))
+	case g.CopiedAt(to).IsZero() || to == u.Home && len(u.Conflict) == 0:
+		err = refuse("node %s has no complete copy of volume %s", survey.NodeName(to), strings.Join(g.Names(), " with "))
+	case m.Force || u.Operation != nil || len(u.Conflict) > 0:
+	case survey.Up(u.Home):
+		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; if the data there is gone or damaged, --force goes back to that of its copy", survey.NodeName(u.Home), u.Name)
+	case home != nil && home.HostUp:
+		err = refuse("the host of node %s answers, so nothing is lost: start its daemon; with --force, the service goes back to the data of its copy", survey.NodeName(u.Home))
+	}
+	return g, to, err
+}
+
+// hasReplicas returns an error if a node says that it does not have the replicas that the record lists.
+func hasReplicas(v *store.View, answers api.VolumeAnswers, g volumes.Group, nodeID string) error {
+	if n, ok := v.Nodes.Get(nodeID); !ok || !slices.Contains(n.Features, api.FeatureDataSafety) {
+		return nil // release fffd74c does not report replicas
+	}
+	for _, u := range g {
+		if r := answers[nodeID].Volumes[u.Name].Replica; r == nil || !r.Complete {
+			return refuse("the replica of volume %s on node %s was removed or damaged: name another node, or use \"shoal volume restore\"", u.Name, control.NodeName(v, nodeID))
+		}
+	}
+	return nil
 }

@@ -34,7 +34,7 @@ func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View
 	next := tx.Next()
 	for _, u := range survey.Volumes {
 		if u.State == api.VolumeLocating {
-			survey.Locate(u, answers.Of(u.Name))
+			survey.Locate(u, answers.Of(u.Name), c.Now())
 		}
 		_ = u.Put(next) // its name is its own, and a preview can do without it
 	}

@@ -141,7 +141,8 @@ func TestRefusals(t *testing.T) {
 		{toN2, in{finds("node2", api.VolumeFacts{HasData: true})}, "it is not empty"},
 		{toN2, in{finds("node2", api.VolumeFacts{Driver: "nfs"})}, "its driver (nfs)"},
 
-		{failOver("", "data"), in{homeDown, copied}, ""},
+		{failOver("", "data"), in{homeDown, copied, finds("node2", api.VolumeFacts{Replica: &api.ReplicaFacts{Complete: true}})}, ""},
+		{failOver("", "data"), in{homeDown, copied}, "the replica of volume data on node n2 was removed or damaged"},
 		{failOver(""), nil, "name one volume"},
 		{failOver("", "data"), in{homeDown}, "no node that is up has a complete copy"},
 		{failOver("", "data"), in{homeDown, copied, node("node2", down)}, "no node that is up has a complete copy"},

@@ -84,9 +84,16 @@ func measured(ctx context.Context, c *control.Control, all []api.VolumeStatus) {
 		case f.Bytes != nil:
 			all[i].Bytes = f.Bytes
 		case answered && !f.Exists && vol != nil && vol.Created && vol.Home == s.NodeID && s.State == stateReady:
-			all[i].State, all[i].Problem, all[i].Bytes = "missing", api.VolumeMissing(s.Name, s.Node), nil
+			markMissing(&all[i], cmp.Or(f.Lost, api.VolumeRemoved))
 		}
 	}
+}
+
+// markMissing changes a status to that of a volume whose home has lost the data.
+func markMissing(s *api.VolumeStatus, why string) {
+	s.State = api.VolumeStateMissing
+	s.Problem = api.VolumeMissing(s.Name, s.Node, why)
+	s.Bytes = nil
 }
 
 const stateReady = "ready"
@@ -105,7 +112,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	}
 	for _, k := range u.Copies {
 		if !k.Unwanted && k.NodeID != u.Home {
-			s.Copies = append(s.Copies, api.CopyStatus{Node: survey.NodeName(k.NodeID), At: k.At, Down: !survey.Up(k.NodeID), Problem: k.Problem})
+			s.Copies = append(s.Copies, api.CopyStatus{Node: survey.NodeName(k.NodeID), At: k.At, Down: !survey.Up(k.NodeID), Shrunk: k.Shrunk, Problem: k.Problem})
 		}
 	}
 	for _, h := range u.Former {
@@ -120,11 +127,15 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		if op.Phase == api.PhaseArriving && u.Problem != "" {
 			s.Problem += "; " + notArrived(u.Name)
 		}
+	case len(u.Conflict) > 0:
+		s.State = api.VolumeStateConflict
 	case u.State != api.VolumeReady:
 	case u.Home == "":
 		s.State = "empty"
 	case !survey.Up(u.Home):
 		s.State, s.Problem = "down", survey.Away(u.Home)+"; "+survey.Remedy(volumes.GroupOf(u))
+	case u.Lost != "":
+		markMissing(&s, u.Lost)
 	}
 	return s
 }

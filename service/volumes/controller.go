@@ -165,6 +165,15 @@ func (c *Controller) report(p *planner, u *Use) {
 	if op := u.Operation; op != nil && u.stored.Operation == nil && op.Kind == api.OperationFailover {
 		log.Warn("the volume's home is lost; a copy takes its place", zap.String("from", p.NodeName(op.From)), zap.String("to", p.NodeName(op.To)), zap.String("data", op.Notice))
 	}
+	if u.Lost != "" && u.stored.Lost == "" {
+		log.Error("volume has lost its data", zap.String("node", p.NodeName(u.Home)), zap.String("why", u.Lost))
+	}
+	if len(u.Conflict) > 0 && len(u.stored.Conflict) == 0 {
+		log.Error("a user has to choose the data of the volume", zap.String("why", u.Problem))
+	}
+	if u.stored.Unverified && u.Home != u.stored.Home && u.Operation == nil {
+		log.Warn("newer data found on another node", zap.String("from", p.NodeName(u.stored.Home)), zap.String("to", p.NodeName(u.Home)))
+	}
 	switch o := u.Outcome; {
 	case o == u.stored.Outcome:
 	case o.Failed:

@@ -3,10 +3,10 @@ package volumes
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
@@ -25,6 +25,7 @@ func (p *planner) copies(g Group) {
 	s := g.Settings()
 	keep, leaving := p.copyNodes(g, s.Copies-1)
 	complete := len(keep) == s.Copies-1 && !slices.ContainsFunc(keep, func(id string) bool { return g.CopiedAt(id).IsZero() })
+	homeHasData := p.Up(g[0].Home) && !slices.ContainsFunc(g, func(u *Use) bool { return u.Lost != "" })
 	for _, u := range g {
 		for _, id := range keep {
 			if _, has := u.CopyOn(id); !has {
@@ -33,7 +34,8 @@ func (p *planner) copies(g Group) {
 		}
 		// A copy goes only when it is not needed: while the home is down, it may be the last.
 		for i, c := range u.Copies {
-			spare := c.At.IsZero() || c.NodeID == u.Home || complete && p.Up(u.Home)
+			awaitsConfirmation := c.Shrunk && s.Copies > 1
+			spare := c.At.IsZero() || c.NodeID == u.Home || complete && homeHasData && !awaitsConfirmation
 			// Those of a former home come one by one, and are judged when all are there.
 			coming := slices.ContainsFunc(g, func(o *Use) bool { return o.isFormer(c.NodeID) }) && !c.At.IsZero() && s.Copies > 1
 			if !c.Unwanted && !slices.Contains(keep, c.NodeID) && spare && !coming {
@@ -41,7 +43,7 @@ func (p *planner) copies(g Group) {
 			}
 		}
 	}
-	if !p.Up(g[0].Home) {
+	if !homeHasData {
 		return
 	}
 	for _, id := range slices.Concat(keep, leaving) {
@@ -131,19 +133,29 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	}
 	r, done := p.do(work{
 		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt))...), nodeID: g[0].Home, routine: true, patience: shortPatience,
-		job: api.VolumeJob{Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.node(nodeID).Addr, Limit: s.CopyLimit, Pause: !s.NoPause},
+		job: api.VolumeJob{
+			Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.node(nodeID).Addr,
+			Limit: s.CopyLimit, Pause: !s.NoPause, Guarded: true,
+		},
 	})
 	if !done {
 		return
 	}
 	for _, u := range g {
 		c := u.editCopy(nodeID)
-		if c.TriedAt, c.Problem = r.at.UTC(), ""; r.err != nil {
-			if c.Problem = r.err.Error(); !errdefs.IsUnavailable(r.err) {
-				c.Failures++
-			}
-		} else {
-			c.At, c.Failures, u.Bytes = r.at.UTC().Add(-r.Age), 0, r.Bytes[u.Name]
+		if r.err == nil {
+			*c = api.VolumeCopy{NodeID: nodeID, At: r.at.UTC().Add(-r.Age), TriedAt: r.at.UTC()}
+			u.Bytes = r.Bytes[u.Name]
+			continue
+		}
+		c.TriedAt = r.at.UTC()
+		if errdefs.IsUnavailable(r.err) && c.Shrunk {
+			continue // the user still needs the earlier message
+		}
+		c.Problem = r.err.Error()
+		c.Shrunk = strings.Contains(c.Problem, api.ShrunkMarker)
+		if !errdefs.IsUnavailable(r.err) {
+			c.Failures++
 		}
 	}
 }
@@ -157,80 +169,3 @@ func (u *Use) editCopy(nodeID string) *api.VolumeCopy {
 	}
 	return &v.Copies[i]
 }
-
-// failOver makes a copy the volume if its home has been lost for long enough, and reports whether it does.
-// A new leader counts from its own beginning: after a power cut, the home may be the last host to boot.
-func (p *planner) failOver(g Group) bool {
-	home, s := g[0].Home, g.Settings()
-	since, down := p.downSince(home)
-	if n := p.node(home); !down || s.Manual || len(g.Users()) == 0 || n != nil && n.HostUp { // its containers go on
-		return false
-	}
-	to := p.BestCopy(g)
-	if to == "" || !p.suitable(g)(p.node(to)) || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
-		return false
-	}
-	if p.node(home) != nil && (!p.due(since, s.Failover) || !p.due(p.leading, min(s.Failover, copyRetry))) {
-		return false
-	}
-	p.FailOver(g, to, p.newID(), p.now)
-	return true
-}
-
-// Remedy says what becomes of volumes whose home is down, and what a user can do.
-func (s *Survey) Remedy(g Group) string {
-	u, to, settings := g[0], s.BestCopy(g), g.Settings()
-	since, _ := s.downSince(u.Home)
-	switch home := s.node(u.Home); {
-	case home != nil && home.HostUp:
-		return "its host answers, so start its daemon or engine"
-	case home == nil && to == "":
-		return fmt.Sprintf("if its host has joined again, \"shoal volume update --home NODE %s\" goes on with its data; otherwise restore a backup, or add --force to start anew", u.Name)
-	case to == "" && u.Backup != nil:
-		return fmt.Sprintf("if it is lost, \"shoal volume restore --force %s\" brings the last backup back", u.Name)
-	case to == "":
-		return fmt.Sprintf("there is no copy: if it is lost, \"shoal volume update --force --home NODE %s\" starts anew", u.Name)
-	}
-	text := fmt.Sprintf("\"shoal volume failover %s\" goes on with the copy of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), s.NodeName(to))
-	if !settings.Manual && len(g.Users()) > 0 && s.suitable(g)(s.node(to)) {
-		text += ", as the swarm does by itself at " + since.Add(settings.Failover).UTC().Format("15:04:05 MST")
-	}
-	return text
-}
-
-// BestCopy returns the node whose copies should take the place of a group's home: the newest among those
-// where its services may run, or else among all. It is "" if no node that is up has complete ones.
-func (s *Survey) BestCopy(g Group) (nodeID string) {
-	suitable, fits := s.suitable(g), false
-	for _, c := range g[0].Copies {
-		at := g.CopiedAt(c.NodeID)
-		if at.IsZero() || !s.Up(c.NodeID) || c.NodeID == g[0].Home {
-			continue
-		}
-		n := s.node(c.NodeID)
-		if ok := suitable(n) && n.Spec.Availability == swarm.NodeAvailabilityActive; nodeID == "" || ok && !fits || ok == fits && at.After(g.CopiedAt(nodeID)) {
-			nodeID, fits = c.NodeID, ok
-		}
-	}
-	return nodeID
-}
-
-// FailOver changes the volumes of a group so that the copies on a node take the place of their home.
-func (s *Survey) FailOver(g Group, nodeID, id string, now time.Time) {
-	from, at := g[0].Home, g.CopiedAt(nodeID)
-	if op := g[0].Operation; op != nil && op.Phase == api.PhaseArriving {
-		from = op.From // the present home has never had the data
-	}
-	until, what := now, "the failover from "+s.NodeName(from)
-	if since, down := s.downSince(from); down && !since.IsZero() {
-		until, what = since, s.NodeName(from)+" was lost"
-	}
-	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
-	for _, u := range g {
-		u.abandonArrival()
-		u.Edit().Operation = &api.VolumeOperation{ID: id, Kind: api.OperationFailover, From: from, To: nodeID, Notice: notice}
-		u.arrive(now, until)
-	}
-}
-
-const timeFormat = "2006-01-02 15:04:05 MST"

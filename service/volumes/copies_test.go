@@ -125,7 +125,7 @@ func TestFailover(t *testing.T) {
 			w.withCopy(nil, "shoal.copies.failover=manual")
 			w.must(w.relabel("data", "shoal.copies=3"))
 			w.copied("data", "n2", "n3")
-			w.removeByHand("n2", copyPrefix+"data")
+			w.damage("n2", "data")
 			w.lose("n1")
 			time.Sleep(time.Minute)
 			w.must(w.failOver("data", "n2", false))
@@ -142,7 +142,7 @@ func TestFailover(t *testing.T) {
 			w.copied("data", "n2", "n3")
 			w.lose("n1")
 			for _, id := range []string{"n2", "n3"} {
-				w.removeByHand(id, copyPrefix+"data")
+				w.damage(id, "data")
 				time.Sleep(time.Minute)
 				w.must(w.failOver("data", id, false))
 				w.await("the volume has the reason", func() bool { return w.volume("data").Problem != "" })

@@ -78,9 +78,12 @@ func (c *crew) assign(ctx context.Context, list []work) {
 		a := before[w.key]
 		if delete(before, w.key); a == nil {
 			a = &attempt{work: w, cancel: func() {}}
-			if w.about != "" {
+			switch {
+			case w.inventory:
+				c.group.Go(func() { c.takeInventory(ctx, a) })
+			case w.about != "":
 				questions[w.nodeID] = append(questions[w.nodeID], a)
-			} else {
+			default:
 				var job context.Context
 				job, a.cancel = context.WithCancel(ctx)
 				c.group.Go(func() { c.finish(job, a, c.run(job, a)) })
@@ -106,7 +109,7 @@ func (c *crew) finish(ctx context.Context, a *attempt, r result) {
 	defer c.mu.Unlock()
 	a.result = &r
 	c.finished.Notify()
-	if a.again == 0 || a.about == "" && r.err == nil {
+	if a.again == 0 || a.job.Kind != "" && r.err == nil {
 		return
 	}
 	stop, timer := a.cancel, time.AfterFunc(a.again, func() {
@@ -177,4 +180,17 @@ func (c *crew) ask(ctx context.Context, nodeID string, asked []*attempt) {
 		}
 		c.finish(ctx, a, r)
 	}
+}
+
+// takeInventory asks a node what it has of all volumes.
+func (c *crew) takeInventory(ctx context.Context, a *attempt) {
+	limited, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var r result
+	if found, answered := c.nodes.InspectVolumes(limited, nil, false, a.nodeID)[a.nodeID]; answered {
+		r.inventory = &found
+	} else {
+		a.again = checkAgain
+	}
+	c.finish(ctx, a, r)
 }

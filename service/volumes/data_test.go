@@ -35,9 +35,74 @@ func (w *write) includes(other *write) bool {
 type dir struct {
 	data    *write
 	torn    bool // it was read while a container wrote
+	damaged bool
 	version string
 	arrived time.Time
 	driver  string
+
+	// What the node has recorded next to the data.
+	identity api.DataIdentity
+	hadData  bool
+	at       time.Time // of a replica
+}
+
+// first returns the write that some data began with.
+func (w *write) first() *write {
+	for w != nil && w.before != nil {
+		w = w.before
+	}
+	return w
+}
+
+// loss returns why a volume no longer has the data that its node has recorded.
+func (d *dir) loss() string {
+	if d != nil && d.hadData && d.data == nil {
+		return "its directory was emptied"
+	}
+	return ""
+}
+
+// assign gives a volume the identity that the leader has for it.
+func (d *dir) assign(data api.DataIdentity) {
+	next := d.identity.Adopt(data)
+	if next.Line != d.identity.Line {
+		d.hadData = false
+	}
+	d.identity = next
+	d.hadData = d.hadData || d.data != nil && !next.IsZero()
+}
+
+// claim is what volume.Executor does before a container is created or started. It returns why it must not be.
+func (n *node) claim(v api.TaskVolume) string {
+	d := n.dirs[v.Name]
+	switch {
+	case d == nil && v.Expected:
+		return api.VolumeRemoved
+	case d == nil || n.older:
+		return ""
+	case v.Identified && d.identity.IsZero() && d.data == nil:
+		return api.VolumeRecreated
+	}
+	d.assign(v.Data)
+	return d.loss()
+}
+
+// facts returns what a node reports about a volume.
+func (n *node) facts(name string) (f api.VolumeFacts) {
+	d := n.dirs[name]
+	switch {
+	case d == nil:
+	case d.loss() != "":
+		f = api.VolumeFacts{Data: d.identity, Lost: d.loss()}
+	default:
+		f = api.VolumeFacts{Exists: true, HasData: d.data != nil && d.driver == "", Driver: d.driver, Data: d.identity}
+	}
+	if r := n.dirs[copyPrefix+name]; r != nil && !n.older {
+		f.Replica = &api.ReplicaFacts{Complete: r.version != "", Data: r.identity, At: r.at}
+	} else if n.dirs[restorePrefix+name] != nil && !n.older {
+		f.Replica = &api.ReplicaFacts{}
+	}
+	return f
 }
 
 const (
@@ -88,7 +153,13 @@ func (n *node) write(c *container) {
 		d := n.dir(m.Name)
 		w.written++
 		d.data = &write{number: w.written, before: d.data}
+		d.hadData = !d.identity.IsZero()
 		switch v := w.homed(m.Name); {
+		case c.predatesRestore:
+			// The restored record does not know this container, which may also be that of a former home.
+			if d.data.includes(w.latest[m.Name]) {
+				w.latest[m.Name] = d.data
+			}
 		case v == nil || v.Home == n.id || v.Home == "":
 			w.latest[m.Name] = d.data
 		case !w.record.wasSetBack(m.Name):
@@ -130,11 +201,23 @@ func (n *node) checkStart(c *container) {
 		}
 		for _, other := range w.nodes {
 			for _, o := range other.users(m.Name) {
-				if other != n && !o.cutOff && !c.cutOff || c.exclusive && o.service == c.service {
+				if other != n && !o.cutOff && !c.cutOff && !o.predatesRestore || c.exclusive && o.service == c.service {
 					w.violation("%s starts on %s while %s writes volume %s on %s", c.service, n.id, o.service, m.Name, other.id)
 				}
 			}
 		}
+	}
+}
+
+// trash moves a directory with data of a volume to the trash. Unless something has gone wrong, it must not be needed.
+func (n *node) trash(name, volume string) {
+	d := n.dirs[name]
+	if d == nil || d.data == nil || n.older || !n.w.wasRestored && len(n.w.destroyed[volume]) == 0 {
+		n.discard(name, volume)
+	}
+	delete(n.dirs, name)
+	if d != nil && d.data != nil && !n.older {
+		n.dirs[api.TrashPrefix+volume+"."+api.NewID()] = &dir{data: d.data, torn: d.torn}
 	}
 }
 
@@ -148,10 +231,15 @@ func (n *node) discard(name, volume string) {
 	for _, other := range n.w.nodes {
 		for at, d := range other.dirs {
 			// A copy counts for another one, and while it is about to become the volume.
-			if (at == volume || strings.HasPrefix(at, volume+".until-") || at == copyPrefix+volume && name != volume) && d.data.includes(gone) {
+			kept := at == volume || strings.HasPrefix(at, volume+".until-") || at == copyPrefix+volume && name != volume
+			if (kept || n.w.wasRestored && strings.HasPrefix(at, api.TrashPrefix)) && d.data.includes(gone) {
 				return
 			}
 		}
+	}
+	// A failover may go to an older replica than this one, and the only newer data may be destroyed.
+	if n.w.record.wasSetBack(volume) && slices.ContainsFunc(n.w.destroyed[volume], func(w *write) bool { return w.includes(gone) }) {
+		return
 	}
 	if gone != nil && !strings.HasPrefix(name, restorePrefix) {
 		n.w.violation("%s deletes %s with %v, which is nowhere else", n.id, name, gone)
@@ -169,9 +257,37 @@ func (w *world) plant(nodeID, name string) {
 
 // removeByHand is "docker volume rm".
 func (w *world) removeByHand(nodeID, name string) {
+	w.record.note("%s: %s is removed by hand", nodeID, name)
 	w.locked(func() {
+		w.noteDestroyed(w.nodes[nodeID], name)
 		delete(w.nodes[nodeID].dirs, name)
 	})
+}
+
+// empty deletes the files of a volume, as when its disk is not mounted. It returns a function that brings them back.
+func (w *world) empty(nodeID, name string) (mount func()) {
+	w.record.note("%s: %s is emptied", nodeID, name)
+	var d, was dir
+	at := &d
+	w.locked(func() {
+		if n := w.nodes[nodeID]; n.dirs[name] != nil {
+			w.noteDestroyed(n, name)
+			at = n.dirs[name]
+			was = *at
+			at.data, at.version = nil, ""
+		}
+	})
+	return func() { w.locked(func() { at.data = was.data }) }
+}
+
+// damage changes a file of a replica, which its node notices only when it checks all files.
+func (w *world) damage(nodeID, volume string) {
+	w.locked(func() { w.nodes[nodeID].dirs[copyPrefix+volume].damaged = true })
+}
+
+func (w *world) noteDestroyed(n *node, name string) {
+	volume := strings.TrimPrefix(name, copyPrefix)
+	w.destroyed[volume] = append(w.destroyed[volume], n.data(name))
 }
 
 // forgetData lets tasks start with an empty volume, as its user wants.

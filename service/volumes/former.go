@@ -30,10 +30,18 @@ func (u *Use) changeHome(nodeID string, until time.Time, moved bool) {
 			u.editCopy(h.NodeID) // in case it is just turning its data into one
 		}
 	}
-	for slices.ContainsFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == v.Home && h.Aside == api.AsideName(v.Name, until) }) {
+	u.addFormer(v.Home, until, moved)
+	v.Home = nodeID
+}
+
+// addFormer lists a node whose data under the volume's name is no longer the volume.
+func (u *Use) addFormer(nodeID string, until time.Time, moved bool) {
+	v := u.Edit()
+	nameTaken := func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == api.AsideName(v.Name, until) }
+	for slices.ContainsFunc(v.Former, nameTaken) {
 		until = until.Add(time.Second)
 	}
-	v.Home, v.Former = nodeID, append(v.Former, api.FormerHome{NodeID: v.Home, Until: until.UTC(), Moved: moved})
+	v.Former = append(v.Former, api.FormerHome{NodeID: nodeID, Until: until.UTC(), Moved: moved})
 }
 
 // abandonArrival notes what the new home may have done before its operation is given up: used up its copy, and
@@ -42,6 +50,9 @@ func (u *Use) abandonArrival() {
 	op := u.Operation
 	if op == nil || op.Phase != api.PhaseArriving {
 		return
+	}
+	if !op.Data.IsZero() { // if the data has arrived, it must not look newer than the volume's
+		u.setData(u.Data.Next(op.Since, api.DataIdentity{ID: op.Data.ID, Generation: op.Data.Generation}))
 	}
 	*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}
 	u.Former = append(u.Former, api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)})

@@ -1,10 +1,12 @@
 package volumes_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -27,19 +29,37 @@ func (w *world) InspectVolumes(ctx context.Context, names []string, _ bool, only
 	answers := api.VolumeAnswers{}
 	w.locked(func() {
 		for id, n := range w.nodes {
-			if !n.connected() || n.mute || len(only) > 0 && !slices.Contains(only, id) {
+			_, member := w.View().Nodes.Get(id)
+			if !member || !n.connected() || n.mute || len(only) > 0 && !slices.Contains(only, id) {
 				continue
 			}
-			answers[id] = api.NodeVolumes{Volumes: map[string]api.VolumeFacts{}, Free: 1 << 30}
-			for _, name := range names {
-				if d := n.dirs[name]; d != nil {
-					answers[id].Volumes[name] = api.VolumeFacts{Exists: true, HasData: d.data != nil && d.driver == "", Driver: d.driver}
-				}
+			answer := api.NodeVolumes{Volumes: map[string]api.VolumeFacts{}, Free: 1 << 30}
+			if len(names) == 0 {
+				n.addInventory(&answer)
 			}
+			for _, name := range names {
+				answer.Volumes[name] = n.facts(name)
+			}
+			answers[id] = answer
 		}
 	})
 	w.take(ctx, 50*time.Millisecond)
 	return answers
+}
+
+func (n *node) addInventory(answer *api.NodeVolumes) {
+	for name, d := range n.dirs {
+		if _, _, ok := api.ParseAsideName(name); ok {
+			answer.Aside = append(answer.Aside, name)
+		} else if volume, ok := strings.CutPrefix(name, restorePrefix); ok {
+			answer.Volumes[volume] = n.facts(volume)
+		} else if rest, ok := strings.CutPrefix(name, api.TrashPrefix); ok {
+			volume, _, _ := strings.Cut(rest, ".")
+			answer.Trash = append(answer.Trash, api.TrashEntry{Name: name, Volume: volume})
+		} else if volume, isReplica := strings.CutPrefix(name, copyPrefix); isReplica || !d.identity.IsZero() {
+			answer.Volumes[volume] = n.facts(volume)
+		}
+	}
 }
 
 // RunVolumeJob implements control.VolumeNodes. A job that is canceled may have its effect all the same.
@@ -89,18 +109,29 @@ func (w *world) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 
 func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
 	name := job.Volumes[0].Name
+	if err := n.mayGiveUp(job); err != nil {
+		return r, err
+	}
 	switch job.Kind {
+	case api.JobIdentify:
+		if n.dirs[name] == nil {
+			return r, errors.New("volume " + name + " is gone from its engine")
+		}
+		n.dirs[name].assign(job.Volumes[0].Data)
+		r.Data = n.dirs[name].identity
 	case api.JobSend:
 		return n.send(job)
 	case api.JobActivate:
 		return n.activate(job)
 	case api.JobDropCopy:
-		n.discard(copyPrefix+name, name)
+		n.remove(copyPrefix+name, job)
 		n.discard(restorePrefix+name, name)
 	case api.JobKeepAsCopy:
-		if err = n.unused(name); err == nil && n.dirs[name] != nil {
-			n.discard(copyPrefix+name, name)
-			n.dirs[copyPrefix+name] = &dir{data: n.data(name), version: job.Version}
+		if err = n.unused(name); err == nil && n.data(name) != nil {
+			n.trash(copyPrefix+name, name)
+			n.dirs[copyPrefix+name] = &dir{data: n.data(name), version: job.Version, identity: n.dirs[name].identity, at: job.Until}
+		}
+		if err == nil {
 			delete(n.dirs, name)
 		}
 		if n.dir(copyPrefix+name).version == job.Version {
@@ -112,10 +143,10 @@ func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
 		}
 	case api.JobDelete:
 		if err = n.unused(name); err == nil {
-			n.discard(name, name)
+			n.remove(name, job)
 		}
 	case api.JobBackup:
-		if n.dirs[name] == nil {
+		if n.dirs[name] == nil || n.dirs[name].loss() != "" {
 			return r, errors.New("volume " + name + " is gone from its engine")
 		}
 		b := backup{api.VolumeSnapshot{ID: fmt.Sprint("b", len(n.w.backups[name])+1), At: time.Now()}, n.read(name)}
@@ -137,6 +168,28 @@ func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
 	return r, err
 }
 
+// mayGiveUp returns an error if a job would get rid of data that the leader does not know.
+func (n *node) mayGiveUp(job api.VolumeJob) error {
+	v := job.Volumes[0]
+	names := map[api.JobKind][]string{
+		api.JobDropCopy: {copyPrefix + v.Name}, api.JobKeepAsCopy: {v.Name, copyPrefix + v.Name}, api.JobSetAside: {v.Name}, api.JobDelete: {v.Name},
+	}
+	for _, name := range names[job.Kind] {
+		if d := n.dirs[name]; d != nil && !job.Purge && v.Data.Misses(d.identity) {
+			return errors.New(name + " has data that the cluster does not know yet")
+		}
+	}
+	return nil
+}
+
+func (n *node) remove(name string, job api.VolumeJob) {
+	if job.Purge {
+		n.discard(name, job.Volumes[0].Name)
+	} else {
+		n.trash(name, job.Volumes[0].Name)
+	}
+}
+
 func (n *node) unused(name string) error {
 	if len(n.users(name)) > 0 {
 		return errdefs.ErrUnavailable.WithMessage("volume " + name + " is in use by a container")
@@ -155,7 +208,7 @@ func (n *node) read(name string) *write {
 
 func (n *node) maySend(job api.VolumeJob) error {
 	for _, v := range job.Volumes {
-		if n.dirs[v.Name] == nil {
+		if n.dirs[v.Name] == nil || n.dirs[v.Name].loss() != "" {
 			return errors.New("volume " + v.Name + " is gone from its engine")
 		}
 		if err := n.unused(v.Name); err != nil && job.Final {
@@ -178,11 +231,38 @@ func (n *node) send(job api.VolumeJob) (r api.JobResult, err error) {
 	to := n.w.nodes[job.To]
 	r.Bytes = map[string]uint64{}
 	for _, v := range job.Volumes {
+		if err := to.mayReceive(v.Name, n.dirs[v.Name], job.Guarded); err != nil {
+			return r, err
+		}
+	}
+	for _, v := range job.Volumes {
 		to.discard(copyPrefix+v.Name, v.Name)
-		to.dirs[copyPrefix+v.Name] = &dir{data: n.read(v.Name), torn: !job.Pause && n.unused(v.Name) != nil, version: job.Version}
+		replica := &dir{data: n.read(v.Name), torn: !job.Pause && n.unused(v.Name) != nil, version: job.Version}
+		if !to.older {
+			replica.identity = n.dirs[v.Name].identity
+		}
+		if job.Pause || job.Final || job.Guarded {
+			replica.at = time.Now()
+		}
+		to.dirs[copyPrefix+v.Name] = replica
 		r.Bytes[v.Name] = 1
 	}
 	return r, nil
+}
+
+// mayReceive returns an error unless a node's replica may be overwritten. Data that has begun anew has shrunk.
+func (n *node) mayReceive(name string, source *dir, guarded bool) error {
+	replica := n.dirs[copyPrefix+name]
+	switch {
+	case replica == nil || replica.data == nil || n.older:
+	case source.identity.Misses(replica.identity):
+		return errors.New("the replica has data that the cluster does not know yet")
+	case !source.identity.IsZero() && (replica.identity.Line != source.identity.Line || !replica.identity.IsZero() && !replica.identity.Related(source.identity)):
+		n.trash(copyPrefix+name, name)
+	case guarded && replica.data.first() != source.data.first():
+		return errors.New(api.ShrunkMarker)
+	}
+	return nil
 }
 
 func (n *node) activate(job api.VolumeJob) (r api.JobResult, err error) {
@@ -190,27 +270,35 @@ func (n *node) activate(job api.VolumeJob) (r api.JobResult, err error) {
 	if job.Restored {
 		prefix = restorePrefix
 	}
-	var due []string
+	from := func(name string) string { return cmp.Or(job.Undelete, prefix+name) }
+	var due []api.JobVolume
 	for _, v := range job.Volumes {
-		own, next := n.dirs[v.Name], n.dirs[prefix+v.Name]
+		own, next := n.dirs[v.Name], n.dirs[from(v.Name)]
 		switch err := n.unused(v.Name); {
 		case err != nil:
 			return r, err
 		case own != nil && own.arrived.Equal(job.Until):
-		case next == nil || next.version == "":
+		case job.Undelete != "" && next != nil:
+			due = append(due, v)
+		case next == nil || next.version == "" || next.damaged:
 			return r, errors.New("the copy of volume " + v.Name + " cannot be used")
 		case version != "" && next.version != version:
 			return r, errors.New("the copy of volume " + v.Name + " is of another moment")
 		default:
-			due, version = append(due, v.Name), next.version
+			due, version = append(due, v), next.version
 		}
 	}
-	for _, name := range due {
+	for _, v := range due {
+		name := v.Name
 		if _, err := n.setAside(name, job.Until); err != nil {
 			return r, err
 		}
-		next := n.dirs[prefix+name]
-		n.dirs[name], n.dirs[prefix+name] = &dir{data: next.data, torn: next.torn, arrived: job.Until}, &dir{}
+		next := n.dirs[from(name)]
+		n.dirs[name], n.dirs[from(name)] = &dir{data: next.data, torn: next.torn, arrived: job.Until}, &dir{}
+		delete(n.dirs, job.Undelete)
+		if !n.older {
+			n.dirs[name].assign(v.Data)
+		}
 	}
 	for _, v := range job.Volumes {
 		if n.dirs[api.AsideName(v.Name, job.Until)] != nil {

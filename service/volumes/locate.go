@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,10 +29,12 @@ const (
 
 // location is where the data of a volume was found.
 type location struct {
-	Home    string // "" if no node has any
-	Created bool
-	Driver  string // set if the volume needs no home
-	Problem string // why that cannot be decided
+	Home     string // "" if no node has any
+	Created  bool
+	Data     api.DataIdentity // that of the data on the home, if that has decided
+	Driver   string           // set if the volume needs no home
+	Problem  string           // why that cannot be decided
+	Conflict []api.FoundData  // see api.Volume
 }
 
 // locate finds the node with a volume's data, before its first task gets one.
@@ -39,65 +42,117 @@ func (p *planner) locate(u *Use) {
 	if u.stored == nil || u.stored.State != api.VolumeLocating {
 		return // only an answer counts that was given after tasks had to wait
 	}
-	if facts, done := p.ask("", u.Name, askAgain, "locate", u.ID); done {
-		p.Locate(u, facts)
+	facts, done := p.ask("", u.Name, askAgain, "locate", u.ID, strconv.FormatBool(u.Unverified))
+	if done && (!u.Unverified || !p.awaitsNodes(facts)) {
+		p.Locate(u, facts, p.now)
 	}
 }
 
 // Locate gives a volume the home that the answers of the nodes show, or the problem that prevents it.
-func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts) {
+func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time) {
 	at := s.find(u, facts)
-	if u.explain(at.Problem); at.Problem != "" {
+	u.explain(at.Problem)
+	if u.Unverified || len(at.Conflict) > 0 {
+		u.Edit().Conflict = at.Conflict
+		u.Unverified = true
+		s.learnReplicas(u, facts)
+	}
+	if at.Problem != "" {
+		return
+	}
+	if u.Unverified && at.Created {
+		s.resume(u, at, facts, now)
 		return
 	}
 	if u.Home != at.Home || !at.Created {
 		u.spareBackups()
 	}
+	switch home := facts[at.Home]; {
+	case at.Driver != "":
+	case u.Data.IsZero():
+		u.setData(home.Data.Next(now))
+	case u.Created && (u.Home != at.Home || !at.Created || u.Lost != "" && !u.hasCopy() && home.Lost == "" && !home.HasData):
+		u.setData(u.Data.NextLine(now, home.Data))
+		u.Lost = ""
+	case u.Home != at.Home:
+		u.setData(u.Data.Next(now, home.Data))
+	}
 	v := u.Edit()
 	if v.Home != at.Home {
 		v.Fresh, v.Notice, v.Bytes = false, "", 0
 	}
-	v.State, v.Home, v.Created = api.VolumeReady, at.Home, at.Created
+	v.State, v.Home, v.Created, v.Unverified = api.VolumeReady, at.Home, at.Created, false
 	if at.Driver != "" {
 		v.State = api.VolumeShared
 	}
 }
 
-// SetHome makes what a node has the data of a volume, as a user says. The old home sets its own aside.
-func (u *Use) SetHome(nodeID string, facts api.VolumeFacts, now time.Time) {
+// SetHome makes what a node has the data of a volume, as a user says. The old home sets its own aside. facts are
+// the answers of all nodes.
+func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.Time) {
+	chosen := facts[nodeID]
 	if u.Operation != nil {
 		u.abandonArrival()
 		u.end("another home was chosen", true, now)
 	}
-	if u.Home != nodeID || !facts.HasData {
+	sameData := u.Home == nodeID || !chosen.Data.IsZero() && chosen.Data.ID == u.Data.ID
+	replaced := append(u.knownData(facts), chosen.Data)
+	if sameData && chosen.HasData && len(u.Conflict) == 0 && chosen.Data.Line == u.Data.Line {
+		u.setData(u.Data.Next(now, replaced...))
+	} else {
 		u.spareBackups()
+		u.setData(u.Data.NextLine(now, replaced...))
 	}
 	u.changeHome(nodeID, now, false)
+	u.decided()
 	v := u.Edit()
-	v.State, v.Problem, v.Created = api.VolumeReady, "", facts.Exists
+	v.Problem, v.Created = "", chosen.Exists || chosen.Lost != ""
 	v.Fresh, v.Notice, v.Bytes = false, "", 0
 	if u.stored == nil {
-		v.Labels = facts.Labels
+		v.Labels = chosen.Labels
 	}
 	u.Follow()
 	v.State = api.VolumeReady // its services are no reason to look for it again
 }
 
-// find decides where a volume's data is, by the answers of the nodes. Several may have data of that name,
-// left by tasks that moved in Swarm's way: the service has seen that of its last task.
+// decided ends the doubts about a volume, because a user or a failover has said which data it has.
+func (u *Use) decided() {
+	v := u.Edit()
+	v.State = api.VolumeReady
+	v.Lost = ""
+	v.Unverified = false
+	v.Conflict = nil
+}
+
+// find decides where a volume's data is, by the answers of the nodes.
 func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
-	if f, answered := facts[u.Home]; u.Home != "" && (!answered || f.HasData && f.Driver == "" || !f.Exists && u.hasCopy()) {
+	if u.Unverified {
+		return s.verify(u, facts)
+	}
+	f, answered := facts[u.Home]
+	// A user who removes the volume of a removed service wants to start empty, unless the data has a replica.
+	lost := f.Lost != "" || u.hasCopy() && (!f.Exists || s.LossAtHome(u, f) != "")
+	if u.Home != "" && (!answered || f.HasData && f.Driver == "" || lost) {
 		return location{Home: u.Home, Created: u.Created || f.Exists}
 	}
+	return s.search(u, facts)
+}
+
+// search looks for the data of a volume on all nodes. Several may have data of that name, left by tasks that
+// moved in Swarm's way: the service has seen that of its last task.
+func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 	var with []string
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		if f := facts[id]; f.Driver != "" {
 			return location{Driver: f.Driver}
-		} else if f.HasData && !u.isFormer(id) {
+		} else if (f.HasData || f.Lost != "") && !u.isFormer(id) && (id == u.Home || !u.Data.Replaces(f.Data)) {
 			with = append(with, id)
 		}
 	}
 	at, last := u.nodesOfTasks()
+	if u.Unverified {
+		at, last = nil, ""
+	}
 	_, answered := facts[last]
 	switch {
 	case len(at) == 1:
@@ -109,9 +164,13 @@ func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
 	case last != "" && !answered && s.node(last) != nil:
 		return location{Home: last, Created: true}
 	}
-	for n := range s.view.Nodes.All() {
-		if _, answered := facts[n.ID]; !answered && s.Up(n.ID) {
-			return location{Problem: "node " + s.NodeName(n.ID) + " has not said yet whether it has data of it"}
+	if problem := s.silentNode(facts); problem != "" {
+		return location{Problem: problem}
+	}
+	if !slices.ContainsFunc(with, func(id string) bool { return facts[id].Data.IsZero() }) {
+		found := slices.DeleteFunc(identified(facts), func(f api.FoundData) bool { return !f.Replica && !slices.Contains(with, f.NodeID) })
+		if newest := u.newest(found); len(newest) > 0 {
+			return s.choose(u, newest)
 		}
 	}
 	switch len(with) {
@@ -124,6 +183,16 @@ func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
 		return location{Home: with[0], Created: true}
 	}
 	return s.undecided(u, "it has data on "+s.nodeList(with))
+}
+
+// silentNode returns a problem if a node is up, and has not answered.
+func (s *Survey) silentNode(facts map[string]api.VolumeFacts) string {
+	for n := range s.view.Nodes.All() {
+		if _, answered := facts[n.ID]; !answered && s.Up(n.ID) {
+			return "node " + s.NodeName(n.ID) + " has not said yet whether it has data of it"
+		}
+	}
+	return ""
 }
 
 func (s *Survey) undecided(u *Use, why string) location {
@@ -159,44 +228,4 @@ func (u *Use) nodesOfTasks() (at []string, last string) {
 
 func (u *Use) hasCopy() bool {
 	return slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return !c.At.IsZero() && !c.Unwanted })
-}
-
-// confirm asks the home whether the volume has data: a task may end before it is seen running.
-func (p *planner) confirm(u *Use) {
-	if u.Created || u.Operation != nil || !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, u.Home) }) {
-		return
-	}
-	var last time.Time // each task is a reason to ask again
-	for _, t := range u.Tasks {
-		if t.NodeID == u.Home && t.UpdatedAt.After(last) {
-			last = t.UpdatedAt
-		}
-	}
-	if facts, _ := p.ask(u.Home, u.Name, lookAgain, "confirm", stamp(last)); facts[u.Home].HasData {
-		u.Edit().Created = true
-	}
-}
-
-// release lets go of a home that has no data: a service that cannot run there need not wait for it, and a
-// volume without services need not be listed.
-func (p *planner) release(u *Use) {
-	if u.Operation != nil || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.NodeID != "" && !ended(t) }) {
-		return
-	}
-	waiting := slices.IndexFunc(u.Tasks, func(t *api.Task) bool { return !ended(t) && t.Status.Err != "" && !t.NotBefore.After(t.UpdatedAt) })
-	forgettable := len(u.Users) == 0 && len(u.Copies)+len(u.Former) == 0 && u.Backup == nil
-	switch {
-	case u.Home == "":
-		p.deleted[u] = forgettable && p.due(u.UpdatedAt, keepEmpty)
-	case !p.Up(u.Home):
-	case waiting >= 0:
-		facts, _ := p.ask(u.Home, u.Name, lookAgain, "release", u.Tasks[waiting].ID)
-		if f, answered := facts[u.Home]; answered && !f.HasData && (f.Exists || !u.Created) {
-			u.Edit().State = api.VolumeLocating
-		}
-	case forgettable:
-		facts, _ := p.ask(u.Home, u.Name, lookAgain, "forget", stamp(u.UpdatedAt))
-		f, answered := facts[u.Home]
-		p.deleted[u] = answered && !f.HasData && p.due(u.UpdatedAt, keepEmpty)
-	}
 }

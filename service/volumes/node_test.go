@@ -18,11 +18,14 @@ const downAfter = 2 * time.Second
 
 // node runs tasks as package task does, one step at a time.
 type node struct {
-	w    *world
-	id   string
-	wake notify.Chan
+	w        *world
+	id       string
+	hostname string
+	wake     notify.Chan
 
 	lostAt     time.Time // zero while it is connected
+	left       bool      // its machine has joined again under another ID
+	older      bool      // it runs release fffd74c, which knows no identities
 	mute       bool      // it answers no questions about volumes
 	broken     bool      // it cannot create containers
 	containers map[string]*container
@@ -32,18 +35,28 @@ type node struct {
 
 // container is what a node has of a task.
 type container struct {
-	status      swarm.TaskStatus
-	reported    swarm.TaskState
-	mounts      []api.VolumeMount
-	service     string
-	running     bool
-	cutOff      bool      // its node was lost while it existed
-	exclusive   bool      // it runs only until its lease ends
-	ends, lease time.Time // zero for never
+	status          swarm.TaskStatus
+	reported        swarm.TaskState
+	mounts          []api.VolumeMount
+	volumes         []api.TaskVolume
+	service         string
+	running         bool
+	cutOff          bool      // its node was lost while it existed
+	predatesRestore bool      // it existed when the cluster was restored
+	exclusive       bool      // it runs only until its lease ends
+	ends, lease     time.Time // zero for never
 }
 
 func newNode(w *world, id string) *node {
-	return &node{w: w, id: id, wake: notify.NewChan(), containers: map[string]*container{}, dirs: map[string]*dir{}, turn: map[string]int{}}
+	return &node{w: w, id: id, hostname: id, wake: notify.NewChan(), containers: map[string]*container{}, dirs: map[string]*dir{}, turn: map[string]int{}}
+}
+
+// object returns the node as it is stored when it joins.
+func (n *node) object() *api.Node {
+	return &api.Node{
+		Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Features: api.Features(), Status: swarm.NodeStatus{State: swarm.NodeStateReady},
+		Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive}, Description: swarm.NodeDescription{Hostname: n.hostname},
+	}
 }
 
 func (n *node) connected() bool { return n.lostAt.IsZero() }
@@ -81,7 +94,7 @@ func (n *node) step(ctx context.Context) bool {
 		n.keepTime()
 		down := member && self.Status.State == swarm.NodeStateDown
 		switch {
-		case !member:
+		case !member || w.leaderless:
 		case !n.connected() && !down && time.Since(n.lostAt) >= downAfter:
 			act = func() {
 				w.editNode(n.id, func(o *api.Node) { o.Status.State, o.DownSince = swarm.NodeStateDown, time.Now() })
@@ -148,7 +161,11 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 	for t := range v.Tasks.By(store.ByNode, n.id) {
 		r, _ := v.Revisions.Get(t.Revision)
 		if n.containers[t.ID] == nil {
-			n.containers[t.ID] = &container{mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), service: r.Spec.Name, exclusive: api.Exclusive(&r.Spec)}
+			n.containers[t.ID] = &container{mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), volumes: t.Volumes, service: r.Spec.Name, exclusive: api.Exclusive(&r.Spec)}
+			if !api.Terminal(t.Status.State) && !api.Before(t.Status.State, swarm.TaskStateReady) { // the cluster was restored
+				n.containers[t.ID].become(swarm.TaskStateFailed, "container was removed outside of shoal", 0)
+				return func() {}
+			}
 		}
 		switch c := n.containers[t.ID]; {
 		case c.running || api.Terminal(c.status.State) || api.Terminal(t.Status.State):
@@ -190,8 +207,8 @@ func (n *node) create(t *api.Task, c *container) {
 		return
 	}
 	for _, v := range t.Volumes {
-		if v.Expected && !v.Arriving && n.dirs[v.Name] == nil {
-			c.become(swarm.TaskStateRejected, api.VolumeMissing(v.Name, n.id), 0)
+		if loss := n.claim(v); loss != "" && !v.Arriving {
+			c.become(swarm.TaskStateRejected, api.VolumeMissing(v.Name, n.id, loss), 0)
 			return
 		}
 	}
@@ -205,6 +222,12 @@ func (n *node) create(t *api.Task, c *container) {
 func (n *node) start(c *container, spec *swarm.ServiceSpec) {
 	if api.Terminal(c.status.State) {
 		return
+	}
+	for _, v := range c.volumes {
+		if loss := n.claim(v); loss != "" {
+			c.become(swarm.TaskStateFailed, api.VolumeMissing(v.Name, n.id, loss), 0)
+			return
+		}
 	}
 	n.checkStart(c)
 	c.running = true
@@ -242,8 +265,10 @@ func (w *world) lose(id string) {
 func (w *world) reconnect(id string) {
 	w.record.note("%s is back", id)
 	w.locked(func() {
-		w.nodes[id].lostAt = time.Time{}
-		w.nodes[id].wake.Notify()
+		if n := w.nodes[id]; !n.left {
+			n.lostAt = time.Time{}
+			n.wake.Notify()
+		}
 	})
 }
 

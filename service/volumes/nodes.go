@@ -68,15 +68,7 @@ func (s *Survey) suitable(g Group) func(*api.Node) bool {
 // Candidates returns the active nodes other than a group's home, the best for its data first: those where its
 // services may run, then those with a copy of it, then those with the data of the fewest volumes.
 func (s *Survey) Candidates(g Group) []*api.Node {
-	if s.load == nil {
-		s.load = map[string]int{}
-		for _, u := range s.Volumes {
-			s.load[u.Home]++
-			for _, c := range u.Copies {
-				s.load[c.NodeID]++
-			}
-		}
-	}
+	load := s.loads()
 	var nodes []*api.Node
 	penalty, suitable := map[string]int{}, s.suitable(g)
 	for n := range s.view.Nodes.All() {
@@ -92,7 +84,21 @@ func (s *Survey) Candidates(g Group) []*api.Node {
 		}
 	}
 	slices.SortStableFunc(nodes, func(a, b *api.Node) int {
-		return cmp.Or(cmp.Compare(penalty[a.ID], penalty[b.ID]), cmp.Compare(s.load[a.ID], s.load[b.ID]))
+		return cmp.Or(cmp.Compare(penalty[a.ID], penalty[b.ID]), cmp.Compare(load[a.ID], load[b.ID]))
 	})
 	return nodes
+}
+
+// loads returns of how many volumes each node has the data or a replica.
+func (s *Survey) loads() map[string]int {
+	if s.load == nil {
+		s.load = map[string]int{}
+		for _, u := range s.Volumes {
+			s.load[u.Home]++
+			for _, c := range u.Copies {
+				s.load[c.NodeID]++
+			}
+		}
+	}
+	return s.load
 }

@@ -30,6 +30,8 @@ type work struct {
 
 	// about is the volume that a question is about, to nodeID or, without one, to all nodes.
 	about string
+	// inventory is set for the question what a node has of all volumes.
+	inventory bool
 	// again is after how long the work is done again, if it is still asked for.
 	again time.Duration
 }
@@ -38,8 +40,10 @@ type work struct {
 type result struct {
 	api.JobResult
 	facts map[string]api.VolumeFacts // by the node that answered
-	err   error
-	at    time.Time
+	// inventory is nil if the node has not answered.
+	inventory *api.NodeVolumes
+	err       error
+	at        time.Time
 }
 
 // planner holds a plan while it is made. The volumes of its survey are as they will be.
@@ -49,6 +53,8 @@ type planner struct {
 	now     time.Time
 	leading time.Time // since when this manager leads
 	newID   func() string
+
+	inventories inventories
 
 	work    []work
 	deleted map[*Use]bool
@@ -60,6 +66,7 @@ type planner struct {
 // plan decides what has to change, and what nodes have to do.
 func plan(v *store.View, results map[string]result, now, leading time.Time, newID func() string) *planner {
 	p := &planner{Survey: NewSurvey(v), results: results, now: now.UTC(), leading: leading, newID: newID, deleted: map[*Use]bool{}}
+	p.inventories = p.takeInventories()
 	operations, grouped := map[string]int{}, map[*Use]bool{}
 	for _, u := range p.Volumes {
 		u.Follow()
@@ -96,15 +103,23 @@ func plan(v *store.View, results map[string]result, now, leading time.Time, newI
 
 // maintain plans for volumes that stay where they are.
 func (p *planner) maintain(g Group) {
-	state, home := g[0].State, g[0].Home
-	if state == api.VolumeReady && home != "" {
+	for _, u := range g {
+		switch {
+		case u.State != api.VolumeReady || u.Home == "":
+		case u.Unverified && (p.Up(u.Home) || len(u.Conflict) > 0):
+			u.unverify(p.now)
+		default:
+			p.check(u)
+		}
+	}
+	if g.isLocated() {
 		if p.failOver(g) {
 			return
 		}
 		p.copies(g)
 	}
 	for _, u := range g {
-		switch state {
+		switch u.State {
 		case api.VolumeLocating:
 			p.locate(u)
 			if len(u.Users) == 0 && u.Home == "" {
@@ -114,10 +129,20 @@ func (p *planner) maintain(g Group) {
 			p.remove(u)
 		default:
 			p.confirm(u)
+			p.identify(u)
 			p.backUp(u)
 			p.release(u)
 		}
 	}
+}
+
+// isLocated reports whether the volumes have a home, and so have all volumes that their tasks mount, too.
+// Otherwise the group is not complete, and its settings are unknown.
+func (g Group) isLocated() bool {
+	locating := func(u *Use) bool { return u.State == api.VolumeLocating }
+	return !slices.ContainsFunc(g, func(u *Use) bool {
+		return u.State != api.VolumeReady || u.Home == "" || slices.ContainsFunc(u.with, locating)
+	})
 }
 
 // Follow takes over what services and tasks say about a volume.
@@ -234,7 +259,7 @@ const clockSkew = time.Minute
 // jobVolumes returns the volumes of a group for a job.
 func (g Group) jobVolumes() (out []api.JobVolume) {
 	for _, u := range g {
-		out = append(out, api.JobVolume{Name: u.Name, Labels: u.Labels})
+		out = append(out, api.JobVolume{Name: u.Name, Labels: u.Labels, Data: u.Data})
 	}
 	return out
 }

@@ -47,6 +47,8 @@ type chaos struct {
 	scales   bool
 	// lossless keeps it from what may lose writes: then no task may ever miss one.
 	lossless bool
+	// keepsServices keeps it from removing services.
+	keepsServices bool
 }
 
 func newChaos(w *world) *chaos {
@@ -92,7 +94,7 @@ func newChaos(w *world) *chaos {
 // act does one thing. Operations may be refused: the point is what follows if they are not.
 func (c *chaos) act() {
 	w := c.world
-	node, volume, service := fmt.Sprint("n", 1+w.record.intN(len(w.nodes))), pick(w, c.volumes...), pick(w, c.names...)
+	node, volume, service := pick(w, w.machines()...), pick(w, c.volumes...), pick(w, c.names...)
 	switch n := w.record.intN(30); {
 	case n < 5:
 		_ = w.move(volume, pick(w, node, ""))
@@ -116,6 +118,9 @@ func (c *chaos) act() {
 	case n < 17 && c.scales:
 		w.change(service, replicas(pick[uint64](w, 0, 1, 2, 3)))
 	case n < 18:
+		if c.keepsServices {
+			return
+		}
 		w.removeService(service)
 		time.Sleep(w.about(time.Second))
 		w.create(service, c.services[service]...)

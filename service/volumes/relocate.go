@@ -38,6 +38,8 @@ func (p *planner) relocate(g Group) {
 		g.Fail(p.Away(op.To), p.now)
 	case op.Kind == api.OperationMove && !p.Up(op.From):
 		g.Fail(p.Away(op.From), p.now)
+	case op.Undelete != "" && op.Phase == api.PhaseCopying: // the data is on the node already
+		g.enter(api.PhaseStopping, p.now)
 	case op.Kind == api.OperationRestore && op.Phase == api.PhaseCopying:
 		p.download(g[0], op)
 	case op.Phase == api.PhaseCopying:
@@ -64,7 +66,8 @@ func (p *planner) send(g Group, op *api.VolumeOperation, final bool) bool {
 		job: api.VolumeJob{Kind: api.JobSend, Volumes: g.jobVolumes(), To: op.To, ToAddr: p.node(op.To).Addr, Limit: op.Limit},
 	}
 	// A copy that a failover may use has to stay one of a single moment.
-	w.job.Pause = !final && !g.CopiedAt(op.To).IsZero() && !g.Settings().NoPause
+	w.job.Guarded = !final && !g.CopiedAt(op.To).IsZero()
+	w.job.Pause = w.job.Guarded && !g.Settings().NoPause
 	if final {
 		w.patience, w.job.Final, w.job.Version, w.job.Limit = shortPatience, true, op.ID, 0
 	}
@@ -137,20 +140,29 @@ func (g Group) enter(phase api.OperationPhase, now time.Time) {
 }
 
 // arrive changes the home of a volume to that of its operation. until is how long the old one had the data.
-func (u *Use) arrive(now, until time.Time) {
+func (u *Use) arrive(now, until time.Time, replaced ...api.DataIdentity) {
 	Group{u}.enter(api.PhaseArriving, now)
-	u.changeHome(u.Operation.To, until, u.Operation.Kind == api.OperationMove)
+	op := u.Operation // enter has made it this volume's own
+	if op.Kind == api.OperationRestore {
+		op.Data = u.Data.NextLine(now, u.knownData(nil)...)
+	} else {
+		op.Data = u.Data.Next(now, replaced...)
+	}
+	u.changeHome(op.To, until, op.Kind == api.OperationMove)
 	u.State = api.VolumeReady
 }
 
-// activate has the new home make the data its volume. No task has run there yet, so a move can still go back.
+// activate has the new home make the data its volume. No task has run there yet, so the volume can still go back.
 func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	problem := p.Away(op.To)
 	if p.Up(op.To) {
 		if slices.ContainsFunc(g[0].Former, func(h api.FormerHome) bool { return h.Aside == "" && p.inUse(g, h.NodeID) }) && !p.due(op.Since, stopTimeout) {
 			return
 		}
-		job := api.VolumeJob{Kind: api.JobActivate, Volumes: g.jobVolumes(), Until: op.Since, Restored: op.Kind == api.OperationRestore}
+		job := api.VolumeJob{Kind: api.JobActivate, Volumes: g.jobVolumes(), Until: op.Since, Restored: op.Kind == api.OperationRestore, Undelete: op.Undelete}
+		for i, u := range g {
+			job.Volumes[i].Data = u.Operation.Data
+		}
 		if op.Kind != api.OperationFailover { // its copy may be newer than the leader knows
 			job.Version = op.ID
 		}
@@ -167,7 +179,9 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	for _, u := range g {
 		u.explain(problem)
 	}
-	if op.Kind == api.OperationMove && p.Up(op.From) { // otherwise, the new home may be the first to return
+	// While the old home is down, the new one may be the first to return. A restore on the old home itself may
+	// have set the data aside already.
+	if p.Up(op.From) && op.From != op.To {
 		g.Fail(problem, p.now)
 	}
 }
@@ -175,6 +189,13 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 	for _, u := range g {
 		v := u.Edit()
+		u.decided()
+		v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return op.Undelete != "" && h.NodeID == op.To && h.Aside == op.Undelete })
+		if data := u.Operation.Data; data.IsZero() { // a leader of release fffd74c has begun the operation
+			v.Identified = false
+		} else {
+			u.setData(data)
+		}
 		v.Created, v.Fresh, v.Notice = true, len(u.Users) > 0, op.Notice
 		*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true} // what is left of it
 		if op.Kind == api.OperationFailover {
@@ -184,6 +205,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		if op.Kind != api.OperationMove {
 			text = fmt.Sprintf("is on %s: %s", p.NodeName(op.To), op.Notice)
 			for i := range v.Copies {
+				v.Copies[i].Shrunk = false
 				v.Copies[i].TriedAt = time.Time{} // they have other data, which the next failover would bring back
 			}
 		}
@@ -227,7 +249,7 @@ func (g Group) Begin(op api.VolumeOperation, now time.Time) {
 	op.Phase, op.Since = api.PhaseCopying, now.UTC()
 	for _, u := range g {
 		u.Edit().Operation, u.Problem = &op, ""
-		if op.To != "" {
+		if op.To != "" && op.Undelete == "" {
 			u.editCopy(op.To) // so that what arrives there is deleted if the operation fails
 		}
 	}

@@ -19,7 +19,7 @@ type Survey struct {
 	view    *store.View
 	byName  map[string]*Use
 	Volumes []*Use         // by name
-	load    map[string]int // of how many volumes each node has the data; nil until Candidates needs it
+	load    map[string]int // of how many volumes each node has the data; nil until loads is called
 }
 
 // Use is a volume with the services and tasks that mount it.

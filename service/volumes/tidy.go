@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"shoal/internal/api"
@@ -11,18 +12,22 @@ import (
 const tidyAgain = 5 * time.Second
 
 // tidy deals with what nodes have of a volume and no longer need. Nothing happens while it arrives at
-// a new home, or that is down: then the old one may have the only data.
+// a new home, while that is down or has lost the data, or while the record is unverified: then another node may
+// have the only data.
 func (p *planner) tidy(u *Use, g Group) {
 	if op := u.Operation; u.stored == nil || op != nil && op.Phase == api.PhaseArriving {
+		return
+	}
+	if u.State == api.VolumeLocating && u.Unverified {
 		return
 	}
 	for i := len(u.Copies) - 1; i >= 0; i-- {
 		c := u.Copies[i]
 		unwanted := c.Unwanted || u.Home == "" && u.Operation == nil
-		if op := u.Operation; u.Home != "" && !p.Up(u.Home) && u.State != api.VolumeRemoving && (op == nil || op.To != c.NodeID) {
+		if op := u.Operation; p.homeUnavailable(u) && u.State != api.VolumeRemoving && (op == nil || op.To != c.NodeID) {
 			unwanted = false // even a part of the data may be all that is left
 		}
-		if p.node(c.NodeID) == nil || unwanted && p.chore(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy}, stamp(c.TriedAt)) != nil {
+		if p.node(c.NodeID) == nil || unwanted && p.chore(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy, Purge: u.Purge}, stamp(c.TriedAt)) != nil {
 			u.Edit().Copies = slices.Delete(u.Edit().Copies, i, i+1)
 			if op := u.Operation; op != nil && op.To == c.NodeID && p.node(c.NodeID) != nil {
 				u.editCopy(c.NodeID) // the operation has waited for this
@@ -38,6 +43,14 @@ func (p *planner) tidy(u *Use, g Group) {
 	}
 }
 
+// homeUnavailable reports whether a volume has a home that is not known to have its data.
+func (p *planner) homeUnavailable(u *Use) bool {
+	if u.Home == "" || u.State == api.VolumeRemoving && p.Up(u.Home) {
+		return false
+	}
+	return !p.Up(u.Home) || u.Lost != "" || u.Unverified
+}
+
 // tidyFormer returns what becomes of a former home, and whether it is still worth listing.
 func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.FormerHome, keep bool) {
 	next = h
@@ -51,7 +64,7 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 		facts, _ := p.ask(h.NodeID, h.Aside, lookAgain)
 		f, answered := facts[h.NodeID]
 		return h, !answered || f.Exists
-	case u.Home != "" && !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, h.NodeID) }):
+	case p.homeUnavailable(u) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, h.NodeID) }):
 	case !h.Moved:
 		r := p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobSetAside, Until: h.Until}, stamp(h.Until))
 		if r != nil {
@@ -62,7 +75,7 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 		if c, has := u.CopyOn(h.NodeID); has && c.Unwanted {
 			break // what is left of that goes first
 		}
-		if r := p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobKeepAsCopy, Version: stamp(h.Until)}, stamp(h.Until)); r != nil {
+		if r := p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobKeepAsCopy, Version: stamp(h.Until), Until: h.Until}, stamp(h.Until)); r != nil {
 			c := u.editCopy(h.NodeID)
 			*c = api.VolumeCopy{NodeID: h.NodeID}
 			if _, whole := r.Bytes[u.Name]; whole {
@@ -71,7 +84,8 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 			return h, false
 		}
 	case !u.Fresh || len(u.Users) == 0:
-		if p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobDelete}, stamp(h.Until)) != nil {
+		job := api.VolumeJob{Kind: api.JobDelete, Purge: u.Purge, Reason: "the volume has moved to another node"}
+		if p.chore(u, h.NodeID, job, stamp(h.Until)) != nil {
 			u.editCopy(h.NodeID).Unwanted = true // the data may have become one while more copies were wanted
 			return h, false
 		}
@@ -102,8 +116,8 @@ func (p *planner) remove(u *Use) {
 	if u.Home != "" && p.node(u.Home) != nil {
 		r, done := result{}, false
 		if p.Up(u.Home) {
-			job := api.VolumeJob{Kind: api.JobDelete, Volumes: Group{u}.jobVolumes()}
-			r, done = p.do(work{key: key(u.ID, "remove"), nodeID: u.Home, job: job, again: tidyAgain})
+			job := api.VolumeJob{Kind: api.JobDelete, Volumes: Group{u}.jobVolumes(), Purge: u.Purge, Reason: "the volume was removed with its preview"}
+			r, done = p.do(work{key: key(u.ID, "remove", strconv.FormatBool(u.Purge)), nodeID: u.Home, job: job, again: tidyAgain})
 		}
 		if r.err != nil {
 			u.explain(r.err.Error())

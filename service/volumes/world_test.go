@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"shoal/cluster/store"
@@ -30,6 +30,7 @@ type world struct {
 	ctx          context.Context
 	orchestrator *service.Orchestrator
 	stopLeader   func()
+	running      sync.WaitGroup // the nodes
 	record       record
 
 	// mu guards what follows, and the nodes. It is never held while time passes.
@@ -37,7 +38,13 @@ type world struct {
 	nodes   map[string]*node // by ID, which is also the name
 	latest  map[string]*write
 	written int
-	backups map[string][]backup // by volume
+	// destroyed has the data that faults have deleted, by volume.
+	destroyed map[string][]*write
+	// wasRestored is set once the cluster has been restored from a backup.
+	wasRestored bool
+	// leaderless is set while nodes get no state.
+	leaderless bool
+	backups    map[string][]backup // by volume
 	// fault is asked before each job, and after it has had its effect. Its error is the job's.
 	fault func(nodeID string, job api.VolumeJob, done bool) error
 }
@@ -52,7 +59,7 @@ func simulateSeed(t *testing.T, seed uint64, nodes int, test func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		w := &world{World: controltest.New(t), t: t, ctx: ctx, nodes: map[string]*node{}, latest: map[string]*write{}, backups: map[string][]backup{}}
+		w := &world{World: controltest.New(t), t: t, ctx: ctx, nodes: map[string]*node{}, latest: map[string]*write{}, backups: map[string][]backup{}, destroyed: map[string][]*write{}}
 		w.record = record{began: time.Now(), rng: rand.New(rand.NewPCG(seed, 0)), setBack: map[string]bool{}}
 		w.Volumes = w
 		w.Store.Observe(w.record.observe)
@@ -60,22 +67,18 @@ func simulateSeed(t *testing.T, seed uint64, nodes int, test func(w *world)) {
 		for i := range nodes {
 			n := newNode(w, fmt.Sprint("n", i+1))
 			w.nodes[n.id] = n
-			w.Put(&api.Node{
-				Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Features: api.Features(), Status: swarm.NodeStatus{State: swarm.NodeStateReady},
-				Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive}, Description: swarm.NodeDescription{Hostname: n.id},
-			})
+			w.Put(n.object())
 		}
 		w.Store.Connect(&slowLog{w: w, index: w.View().Index})
 		w.orchestrator = service.New(service.Config{Store: w.Store, Log: zap.NewNop()})
-		var running sync.WaitGroup
 		for _, n := range w.nodes {
-			running.Go(func() { n.run(ctx) })
+			w.running.Go(func() { n.run(ctx) })
 		}
 		w.lead()
 		defer func() {
 			w.stopLeader()
 			cancel()
-			running.Wait()
+			w.running.Wait()
 			time.Sleep(time.Second) // for the last entries of the log
 			if t.Failed() {
 				t.Log("\n" + strings.Join(w.record.lines, "\n"))
@@ -182,6 +185,9 @@ type record struct {
 	// setBack has the volumes that a failover, a restore or a user has ever given other data; true until a
 	// task has started with that.
 	setBack map[string]bool
+	// blind is set once the cluster was restored while nodes were out of reach. Tasks may then start with
+	// earlier data, because no node that answers knows better.
+	blind atomic.Bool
 }
 
 func (r *record) intN(n int) int {
@@ -218,11 +224,15 @@ func (r *record) observe(_ time.Time, _, now api.Object) {
 		r.note("  task %.4s of %.4s.%d on %q: %s, wanted %s %s", o.ID, o.ServiceID, o.Slot, o.NodeID, o.Status.State, o.DesiredState, o.Status.Err)
 	case *api.Volume:
 		text := fmt.Sprintf("volume %s %s home=%s created=%t fresh=%t %s", o.Name, o.State, o.Home, o.Created, o.Fresh, o.Problem)
+		text += fmt.Sprintf(" data=%d.%.3s identified=%t unverified=%t %s", o.Data.Generation, o.Data.ID, o.Identified, o.Unverified, o.Lost)
 		for _, c := range o.Copies {
 			text += fmt.Sprintf(" copy(%s complete=%t unwanted=%t)", c.NodeID, !c.At.IsZero(), c.Unwanted)
 		}
 		for _, h := range o.Former {
 			text += fmt.Sprintf(" former(%s moved=%t %s)", h.NodeID, h.Moved, h.Aside)
+		}
+		if o.Unverified && r.blind.Load() {
+			r.allowEarlier(o.Name, true)
 		}
 		if op := o.Operation; op != nil {
 			text += fmt.Sprintf(" %s(%s, %s to %s)", op.Kind, op.Phase, op.From, op.To)

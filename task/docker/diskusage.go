@@ -157,5 +157,11 @@ func measureDisk(ctx context.Context, c *client.Client, kind types.DiskUsageObje
 	if kind != everything {
 		o.Types = []types.DiskUsageObject{kind}
 	}
-	return c.DiskUsage(ctx, o)
+	usage, err := c.DiskUsage(ctx, o)
+	if err != nil || kind != everything && kind != types.VolumeObject {
+		return usage, err
+	}
+	guarded, err := measureGuardedVolumes(ctx, c)
+	usage.Volumes = append(usage.Volumes, guarded...)
+	return usage, err
 }

@@ -40,6 +40,9 @@ func volumeWarnings(ctx context.Context, c *client.Client, mounts []mount.Mount)
 		} else if have.Labels[api.StackLabel] != stack {
 			continue
 		}
+		if _, sized := want[api.PruneGuardOption]; !sized && hasPruneGuard(&have) {
+			delete(have.Options, api.PruneGuardOption) // shoal has set it, not the user
+		}
 		if other := differing(have.Options, want); len(other) > 0 {
 			warnings = append(warnings, fmt.Sprintf("volume %s exists here with other options (%s): it is used as it is; remove it on this node to change that",
 				m.Source, strings.Join(other, ", ")))

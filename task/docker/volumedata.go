@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/volume"
 
 	"shoal/internal/api"
@@ -17,7 +18,7 @@ import (
 )
 
 func volumeOf(v *volume.Volume) task.Volume {
-	out := task.Volume{Dir: v.Mountpoint, Labels: v.Labels}
+	out := task.Volume{Name: v.Name, Dir: v.Mountpoint, Labels: v.Labels, Prunable: len(v.Options) == 0}
 	if api.DriverKeepsData(v.Driver, v.Options) {
 		out.Driver = cmp.Or(v.Options["type"], v.Driver)
 	}
@@ -34,13 +35,50 @@ func (e *Executor) Volume(ctx context.Context, name string) (task.Volume, error)
 	return volumeOf(&v), translateError(err)
 }
 
-// CreateVolume returns a named volume, which it creates with these labels if there is none.
+// Volumes returns all volumes of the engine's local driver.
+func (e *Executor) Volumes(ctx context.Context) ([]task.Volume, error) {
+	c, err := e.engine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := c.VolumeList(ctx, volume.ListOptions{Filters: filters.NewArgs(filters.Arg("driver", "local"))})
+	if err != nil {
+		return nil, translateError(err)
+	}
+	var all []task.Volume
+	for _, v := range found.Volumes {
+		all = append(all, volumeOf(v))
+	}
+	return all, nil
+}
+
+// ContainerVolumes returns the names of the volumes that a container mounts.
+func (e *Executor) ContainerVolumes(ctx context.Context, containerID string) ([]string, error) {
+	c, err := e.engine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	in, err := c.ContainerInspect(ctx, containerID)
+	if err != nil {
+		return nil, translateError(err)
+	}
+	var names []string
+	for _, m := range in.Mounts {
+		if m.Type == mount.TypeVolume {
+			names = append(names, m.Name)
+		}
+	}
+	return names, nil
+}
+
+// CreateVolume returns a named volume. If there is none, it creates one with these labels, which survives a prune.
 func (e *Executor) CreateVolume(ctx context.Context, name string, labels map[string]string) (task.Volume, error) {
 	c, err := e.engine(ctx)
 	if err != nil {
 		return task.Volume{}, err
 	}
-	v, err := c.VolumeCreate(ctx, volume.CreateOptions{Name: name, Labels: labels})
+	guard := map[string]string{api.PruneGuardOption: api.PruneGuardValue}
+	v, err := c.VolumeCreate(ctx, volume.CreateOptions{Name: name, Labels: labels, DriverOpts: guard})
 	return volumeOf(&v), translateError(err)
 }
 

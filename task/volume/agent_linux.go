@@ -7,17 +7,21 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"sync/atomic"
 
 	"go.uber.org/zap"
 
 	"shoal/internal/api"
+	"shoal/internal/notify"
 	"shoal/task"
 )
 
 // Engine has the volumes. Errors of kind errdefs.ErrUnavailable mean that it could not be asked.
 type Engine interface {
 	Volume(ctx context.Context, name string) (task.Volume, error)
+	Volumes(ctx context.Context) ([]task.Volume, error)
+	ContainerVolumes(ctx context.Context, containerID string) ([]string, error)
 	CreateVolume(ctx context.Context, name string, labels map[string]string) (task.Volume, error)
 	RemoveVolume(ctx context.Context, name string) error
 	VolumeUsers(ctx context.Context, name string) ([]task.VolumeUser, error)
@@ -38,19 +42,23 @@ type Config struct {
 	Log    *zap.Logger
 }
 
-// Agent works with the volumes of one engine. It does nothing by itself.
+// Agent works with the volumes of one engine.
 type Agent struct {
 	Config
 	locks   locks
 	commits meetings
 	pausing turn // one pause at a time: the end of one would end the other
 	opening turn // one repository at a time: its passphrase takes 256 MiB for a second
+
+	trashing     sync.RWMutex // held for reading while data moves to the trash
+	trashChanged notify.Chan
+	diskFull     func(dir string) bool
 }
 
 // New returns an Agent.
 func New(c Config) *Agent {
 	c.Log = c.Log.Named("volumes")
-	return &Agent{Config: c, pausing: newTurn(), opening: newTurn()}
+	return &Agent{Config: c, pausing: newTurn(), opening: newTurn(), trashChanged: notify.NewChan(), diskFull: isDiskFull}
 }
 
 // Run does a job, and adds the bytes that it transfers to progress.
@@ -74,22 +82,33 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 		defer unlock()
 	}
 	v := job.Volumes[0]
+	givesUpData := job.Kind == api.JobKeepAsCopy || job.Kind == api.JobSetAside || job.Kind == api.JobDelete && !job.Purge
+	if givesUpData {
+		if err := a.mayGiveUp(ctx, v.Name, v.Data); err != nil {
+			return r, err
+		}
+	}
 	switch job.Kind {
+	case api.JobIdentify:
+		return a.identify(ctx, v)
 	case api.JobActivate:
+		if job.Undelete != "" {
+			return a.undelete(ctx, job)
+		}
 		return a.activate(ctx, job)
 	case api.JobRestore:
 		return a.restore(ctx, job, progress)
 	case api.JobDropCopy:
-		return r, a.dropCopy(ctx, v.Name)
+		return r, a.dropCopy(ctx, job)
 	case api.JobKeepAsCopy:
-		return a.keepAsCopy(ctx, v.Name, job.Version)
+		return a.keepAsCopy(ctx, job)
 	case api.JobSetAside:
 		if r.Aside, err = a.setAside(ctx, v, job.Until); err == nil {
 			a.removeEmpty(ctx, v.Name)
 		}
 		return r, err
 	case api.JobDelete:
-		return r, a.delete(ctx, v.Name)
+		return r, a.delete(ctx, job)
 	}
 	return r, fmt.Errorf("this version of shoal does not know the job %q", job.Kind)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // Copies and restored backups are volumes of the engine, too. So they are on the file system of the
-// volume, whose data they become by a rename, and "docker system df" counts them.
+// volume, whose data they become by a rename.
 const (
 	copyPrefix    = "shoal-copy."
 	restorePrefix = "shoal-restore."
@@ -33,7 +33,12 @@ const (
 	leftFile = "shoal-left"
 	// arrivedFile names the directory that the last activation made the volume's.
 	arrivedFile = "shoal-arrived"
-	trashDir    = "shoal-trash"
+	// recordFile has the record of the data.
+	recordFile = "shoal-data.json"
+	// trashFile describes a volume that is in the trash.
+	trashFile = "shoal-trash.json"
+	// purgeDir has data while it is being deleted.
+	purgeDir = "shoal-trash"
 )
 
 // local is a volume whose data is a directory of this machine.
@@ -103,15 +108,6 @@ func (v local) usable() error {
 	return nil
 }
 
-// source returns a volume that has to have its data.
-func (a *Agent) source(ctx context.Context, name string) (local, error) {
-	v, ok, err := a.find(ctx, name)
-	if err == nil && (!ok || v.left()) {
-		err = fmt.Errorf("volume %s is gone from its engine", name)
-	}
-	return v, err
-}
-
 // unused returns an error if a running container has a volume. A task may be about to stop.
 func (a *Agent) unused(ctx context.Context, name string) error {
 	users, err := a.Engine.VolumeUsers(ctx, name)
@@ -127,9 +123,12 @@ func (v local) takeData(to string) error {
 		return err
 	}
 	if err := moveDir(v.Dir, to); err != nil {
+		if v.hasData() {
+			_ = v.forgetLeft() // otherwise, a disk that is unmounted later would look like data that has moved
+		}
 		return err
 	}
-	return os.Mkdir(v.Dir, 0o755)
+	return errors.Join(os.Mkdir(v.Dir, 0o755), v.forgetRecord())
 }
 
 // moveDir renames a directory over an empty one, and returns when that is on disk.

@@ -25,17 +25,21 @@ type engine struct {
 	t   *testing.T
 	dir string
 
-	mu      sync.Mutex
-	users   map[string][]task.VolumeUser
-	stopped map[string]bool // volumes that a stopped container has
-	leaving int             // so many removals of a volume fail, as its container is being removed
-	calls   int
-	failAt  int // the call from which on all fail; 0 for none
+	mu       sync.Mutex
+	users    map[string][]task.VolumeUser
+	stopped  map[string]bool     // volumes that a stopped container has
+	prunable map[string]bool     // volumes that release fffd74c has created
+	mounts   map[string][]string // the volumes of each container
+	leaving  int                 // so many removals of a volume fail, as its container is being removed
+	calls    int
+	failAt   int // the call from which on all fail; 0 for none
 }
 
 func newAgent(t *testing.T) (*Agent, *engine) {
-	e := &engine{t: t, dir: t.TempDir(), users: map[string][]task.VolumeUser{}, stopped: map[string]bool{}}
-	return New(Config{Engine: e, State: func() *api.NodeState { return nil }, Log: zap.NewNop()}), e
+	e := &engine{t: t, dir: t.TempDir(), users: map[string][]task.VolumeUser{}, stopped: map[string]bool{}, prunable: map[string]bool{}, mounts: map[string][]string{}}
+	a := New(Config{Engine: e, State: func() *api.NodeState { return nil }, Log: zap.NewNop()})
+	a.diskFull = func(string) bool { return false }
+	return a, e
 }
 
 func (e *engine) call() error {
@@ -49,12 +53,28 @@ func (e *engine) call() error {
 
 func (e *engine) data(name string) string { return filepath.Join(e.dir, name, "_data") }
 
+func (e *engine) describe(name string) task.Volume {
+	return task.Volume{Name: name, Dir: e.data(name), Labels: map[string]string{ownerLabel: "any"}, Prunable: e.prunable[name]}
+}
+
+func (e *engine) Volumes(context.Context) (all []task.Volume, err error) {
+	entries, err := os.ReadDir(e.dir)
+	for _, entry := range entries {
+		all = append(all, e.describe(entry.Name()))
+	}
+	return all, errors.Join(err, e.call())
+}
+
+func (e *engine) ContainerVolumes(_ context.Context, id string) ([]string, error) {
+	return e.mounts[id], e.call()
+}
+
 func (e *engine) Volume(_ context.Context, name string) (task.Volume, error) {
 	err := e.call()
 	if err == nil && !exists(filepath.Join(e.dir, name)) {
 		err = errdefs.ErrNotFound
 	}
-	return task.Volume{Dir: e.data(name)}, err
+	return e.describe(name), err
 }
 
 func (e *engine) CreateVolume(_ context.Context, name string, _ map[string]string) (task.Volume, error) {
@@ -62,7 +82,7 @@ func (e *engine) CreateVolume(_ context.Context, name string, _ map[string]strin
 	if err == nil && !exists(filepath.Join(e.dir, name)) {
 		err = os.MkdirAll(e.data(name), 0o755)
 	}
-	return task.Volume{Dir: e.data(name)}, err
+	return e.describe(name), err
 }
 
 func (e *engine) RemoveVolume(_ context.Context, name string) error {
@@ -72,6 +92,7 @@ func (e *engine) RemoveVolume(_ context.Context, name string) error {
 	if e.leaving--; e.stopped[name] || e.leaving >= 0 {
 		return errdefs.ErrConflict
 	}
+	delete(e.prunable, name)
 	return os.RemoveAll(filepath.Join(e.dir, name))
 }
 

@@ -37,7 +37,8 @@ func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 		// The node's own troubles last. All else is the sender's, the leader's or the connection's.
 		var errno syscall.Errno
 		var path *fs.PathError
-		got = receipt{Error: fmt.Sprintf("the copy on %s: %v", a.hostname(), err), Repeat: !errors.As(err, &errno) && !errors.As(err, &path)}
+		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.Is(err, errShrunk)
+		got = receipt{Error: fmt.Sprintf("the copy on %s: %v", a.hostname(), err), Repeat: !lasts}
 	}
 	endIndex()
 	_ = json.NewEncoder(w).Encode(got) // the sender notices if that is lost
@@ -76,10 +77,11 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	defer interruptAt(ctx, func() {
 		_, _ = control.SetReadDeadline(time.Now()), control.SetWriteDeadline(time.Now())
 	})()
-	to, err := a.createFor(ctx, copyPrefix, o.Volume)
+	to, err := a.replicaFor(ctx, o)
 	if err != nil {
 		return err
 	}
+	o.Guarded = o.Guarded && to.wasComplete()
 	replica, err := mirror.Open(to.Dir)
 	if err != nil && mirror.Release(to.Dir) == nil { // its last commit cannot be finished: it begins anew with what it has
 		replica, err = mirror.Open(to.Dir)
@@ -92,6 +94,9 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	}
 	endIndex()
 	if _, err := replica.Receive(ctx, body, mirror.ReceiveOptions{}); err != nil {
+		return err
+	}
+	if err := checkShrinking(o, replica); err != nil {
 		return err
 	}
 	// The sender may have stopped being the home meanwhile.
@@ -133,5 +138,8 @@ func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, t
 			return err
 		}
 	}
-	return replica.Commit(o.Version)
+	if err := replica.Commit(o.Version); err != nil {
+		return err
+	}
+	return to.replicated(record{Data: o.Data, At: o.At})
 }

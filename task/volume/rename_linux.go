@@ -11,11 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"shoal/internal/api"
 	"shoal/internal/atomicfile"
-	"shoal/internal/notify"
 	"shoal/task/volume/mirror"
 )
 
@@ -25,7 +22,8 @@ import (
 // arrival is a directory that is to become the data of a volume.
 type arrival struct {
 	api.JobVolume
-	from    local // the copy, or what was restored
+	from    local  // the replica, what was restored, or a volume in the trash
+	dir     string // the directory in it
 	version string
 }
 
@@ -39,9 +37,12 @@ func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResul
 		if own, ok, err := a.find(ctx, v.Name); err != nil {
 			return r, err
 		} else if ok && own.hasArrived(job.Until) {
+			if err := own.finishArrival(v.Data); err != nil {
+				return r, err
+			}
 			continue
 		}
-		next, err := a.check(ctx, v, job.Restored)
+		next, err := a.check(ctx, v, job)
 		switch {
 		case err != nil:
 			return r, err
@@ -68,21 +69,28 @@ func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResul
 	return r, nil
 }
 
-// check returns the copy of a volume, or what was restored, if that is whole.
-func (a *Agent) check(ctx context.Context, v api.JobVolume, restored bool) (arrival, error) {
-	prefix := copyPrefix
-	if restored {
-		prefix = restorePrefix
+// check returns the data that a job makes the volume, if that is whole.
+func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (arrival, error) {
+	name := copyPrefix + v.Name
+	switch {
+	case job.Undelete != "":
+		name = job.Undelete
+	case job.Restored:
+		name = restorePrefix + v.Name
 	}
-	from, ok, err := a.find(ctx, prefix+v.Name)
-	if err == nil && !ok {
-		err = fmt.Errorf("volume %s, which has the data for %s, was removed from the engine", prefix+v.Name, v.Name)
+	from, ok, err := a.find(ctx, name)
+	if err == nil && (!ok || job.Undelete != "" && !from.hasData()) {
+		err = fmt.Errorf("volume %s, which has the data for %s, was removed from the engine", name, v.Name)
 	}
-	next := arrival{JobVolume: v, from: from}
+	next := arrival{JobVolume: v, from: from, dir: from.replicaData().Dir}
 	if err != nil {
 		return next, err
 	}
-	if restored {
+	if job.Undelete != "" {
+		next.dir, next.version = from.Dir, job.Version
+		return next, a.unused(ctx, name)
+	}
+	if job.Restored {
 		version, err := os.ReadFile(filepath.Join(from.Dir, versionFile))
 		next.version = string(version)
 		return next, err
@@ -93,6 +101,10 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, restored bool) (arri
 	}
 	if err != nil {
 		return next, fmt.Errorf("the copy of volume %s cannot be used: %w", v.Name, err)
+	}
+	// A leader of release fffd74c assigns no identity. The data still needs one that replaces that of its source.
+	if r, _ := from.record(); v.Data.IsZero() && !r.Data.IsZero() {
+		next.Data = r.Data.Next(time.Now())
 	}
 	return next, nil
 }
@@ -105,14 +117,33 @@ func (a *Agent) replace(ctx context.Context, next arrival, occasion time.Time) e
 	if err != nil {
 		return err
 	}
-	data := filepath.Join(next.from.Dir, dataDir)
-	if err := atomicfile.Write(own.beside(arrivedFile), []byte(arrivalOf(data, occasion)), 0o600); err != nil {
+	if err := own.forgetRecord(); err != nil {
 		return err
 	}
-	if err := moveDir(data, own.Dir); err != nil {
+	if err := atomicfile.Write(own.beside(arrivedFile), []byte(arrivalOf(next.dir, occasion)), 0o600); err != nil {
 		return err
 	}
-	return own.forgetLeft()
+	if err := moveDir(next.dir, own.Dir); err != nil {
+		return err
+	}
+	if err := next.from.forgetRecord(); err != nil {
+		return err
+	}
+	return own.finishArrival(next.Data)
+}
+
+// finishArrival gives the data that has arrived its identity.
+func (v local) finishArrival(data api.DataIdentity) error {
+	if !data.IsZero() {
+		_, err := v.editRecord(func(r *record) {
+			r.Data = r.Data.Adopt(data)
+			r.see(v.look())
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return v.forgetLeft()
 }
 
 // arrivalOf names a directory, whatever its path, and why it becomes a volume's.
@@ -161,77 +192,17 @@ func (a *Agent) setAside(ctx context.Context, v api.JobVolume, until time.Time) 
 	return aside, err
 }
 
-// keepAsCopy makes a volume that has moved away the copy of its new home. The result has its size if that worked.
-func (a *Agent) keepAsCopy(ctx context.Context, name, version string) (r api.JobResult, err error) {
-	own, ok, err := a.find(ctx, name)
+// undelete is activate for data in the trash, or data that was set aside. The volume that had it is removed.
+func (a *Agent) undelete(ctx context.Context, job api.VolumeJob) (api.JobResult, error) {
+	ctx, unlock, err := a.locks.take(ctx, job.Undelete, false)
 	if err != nil {
-		return r, err
+		return api.JobResult{}, err
 	}
-	to, err := a.createFor(ctx, copyPrefix, name)
-	if err != nil {
-		return r, err
+	defer unlock()
+	r, err := a.activate(ctx, job)
+	if err == nil {
+		a.removeEmpty(ctx, job.Undelete)
+		a.trashChanged.Notify()
 	}
-	// After an earlier attempt, a volume of this name is another one. If that was interrupted, or there is no
-	// data, the next transfer completes the copy.
-	replica, err := mirror.Open(to.Dir)
-	if ok && own.hasData() && (err != nil || replica.State().Version != version) {
-		replica, err = a.adopt(ctx, own, to, version)
-	}
-	if err != nil {
-		return r, fmt.Errorf("keep volume %s as a copy: %w", name, err)
-	}
-	if s := replica.State(); s.Version == version {
-		r.Bytes = map[string]uint64{name: uint64(s.Bytes)}
-	}
-	a.removeEmpty(ctx, name)
-	return r, nil
-}
-
-func (a *Agent) adopt(ctx context.Context, own, to local, version string) (*mirror.Replica, error) {
-	data := filepath.Join(to.Dir, dataDir)
-	for _, step := range []func() error{
-		func() error { return a.unused(ctx, own.name) },
-		func() error { return mirror.Release(to.Dir) },
-		func() error { return os.RemoveAll(data) },
-		func() error { return own.takeData(data) },
-	} {
-		if err := step(); err != nil {
-			return nil, err
-		}
-	}
-	return mirror.Adopt(ctx, to.Dir, version)
-}
-
-const removeTries, removePause = 10, 200 * time.Millisecond
-
-// delete deletes the data of a volume.
-func (a *Agent) delete(ctx context.Context, name string) error {
-	own, ok, err := a.find(ctx, name)
-	if err != nil || !ok {
-		return err
-	}
-	trash := own.beside(trashDir)
-	for _, step := range []func() error{
-		func() error { return a.unused(ctx, name) },
-		func() error { return errors.Join(os.RemoveAll(trash), os.MkdirAll(own.Dir, 0o755)) },
-		func() error { return own.takeData(trash) },
-		func() error { return os.RemoveAll(trash) },
-	} {
-		if err := step(); err != nil {
-			return fmt.Errorf("delete volume %s: %w", name, err)
-		}
-	}
-	// The container of a task that has just ended has the volume until the engine has removed it.
-	for range removeTries {
-		if !errdefs.IsConflict(a.Engine.RemoveVolume(ctx, name)) || !notify.Sleep(ctx, removePause) {
-			break
-		}
-	}
-	a.removeEmpty(ctx, name)
-	return nil
-}
-
-// dropCopy deletes the copy of a volume, and what was restored for it.
-func (a *Agent) dropCopy(ctx context.Context, name string) error {
-	return errors.Join(a.Engine.RemoveVolume(ctx, copyPrefix+name), a.Engine.RemoveVolume(ctx, restorePrefix+name))
+	return r, err
 }

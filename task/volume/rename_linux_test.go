@@ -147,7 +147,7 @@ func TestExecutor(t *testing.T) {
 	revision.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "a{{.Task.Slot}}"}, {Type: mount.TypeVolume, Source: "other"}}}
 	create := func(v api.TaskVolume) (string, error) {
 		v.Name = "a2"
-		_, warning, err := Executor{inner, e}.Create(t.Context(), &api.NodeState{Node: &api.Node{}}, &api.Assignment{Task: &api.Task{Slot: 2, Volumes: []api.TaskVolume{v}}, Revision: revision})
+		_, warning, err := NewExecutor(inner, e).Create(t.Context(), &api.NodeState{Node: &api.Node{}}, &api.Assignment{Task: &api.Task{Slot: 2, Volumes: []api.TaskVolume{v}}, Revision: revision})
 		return warning, err
 	}
 	gone := func(when string) {

@@ -10,8 +10,10 @@ import (
 	"io"
 	"net/http/httputil"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
@@ -37,6 +39,12 @@ type offer struct {
 	// Transfer is the same for all volumes of a job, and Of their number. None is committed before all can be.
 	Transfer string
 	Of       int
+	// Data identifies what is sent, and At is when the transfer began, if its data is fit for a failover.
+	Data   api.DataIdentity  `json:",omitzero"`
+	At     time.Time         `json:",omitzero"`
+	Labels map[string]string `json:",omitempty"` // the volume's settings
+	// Guarded is set if the replica refuses data that has shrunk. A move needs the data as it is.
+	Guarded bool `json:",omitempty"`
 }
 
 // receipt ends it.
@@ -50,7 +58,10 @@ func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Ui
 	var read moment
 	read.set()
 	progress.Store(0)
-	t := transfer{job: job, progress: progress, offer: offer{Transfer: api.NewID(), Of: len(job.Volumes)}}
+	t := transfer{job: job, progress: progress, offer: offer{Transfer: api.NewID(), Of: len(job.Volumes), Guarded: job.Guarded}}
+	if job.Pause || job.Final || job.Guarded { // otherwise, this is an early pass of a move, and of no single moment
+		t.offer.At = time.Now().UTC()
+	}
 	t.offer.Version = cmp.Or(job.Version, t.offer.Transfer)
 	t.options.Busy = !job.Pause && !job.Final
 	if job.Pause {
@@ -64,7 +75,7 @@ func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Ui
 	all, each := errgroup.WithContext(ctx)
 	for _, v := range job.Volumes {
 		all.Go(func() error {
-			stats, err := a.sendOne(each, t, v.Name)
+			stats, err := a.sendOne(each, t, v)
 			mu.Lock()
 			defer mu.Unlock()
 			r.Bytes[v.Name], r.Sent, r.Paused = uint64(stats.Bytes), r.Sent+uint64(stats.Sent), max(r.Paused, stats.Pause)
@@ -85,8 +96,13 @@ type transfer struct {
 	progress *atomic.Uint64
 }
 
-func (a *Agent) sendOne(ctx context.Context, t transfer, name string) (stats mirror.Stats, err error) {
-	v, err := a.source(ctx, name)
+func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (stats mirror.Stats, err error) {
+	name := volume.Name
+	settings, _ := api.ReadVolumeSettings(volume.Labels)
+	v, own, err := a.sourceWith(ctx, name, func(r *record) {
+		r.Valued = r.Valued || settings.Copies > 1
+		r.MayShrink = settings.MayShrink
+	})
 	if err == nil && t.job.Final {
 		err = a.unused(ctx, name)
 	}
@@ -94,6 +110,7 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, name string) (stats mir
 		return stats, err
 	}
 	t.offer.Volume, t.options.SpoolDir = name, filepath.Dir(v.Dir)
+	t.offer.Data, t.offer.Labels = own.Data, offeredLabels(volume.Labels)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	body, w := io.Pipe()
@@ -134,6 +151,17 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, name string) (stats mir
 		return stats, a.unused(ctx, name)
 	}
 	return stats, nil
+}
+
+// offeredLabels returns the labels that the receiver needs. An offer is limited to 4 KiB.
+func offeredLabels(labels map[string]string) map[string]string {
+	offered := map[string]string{}
+	for _, name := range []string{api.CopiesLabel, api.ShrinkLabel, api.TrashLabel} {
+		if value, ok := labels[name]; ok {
+			offered[name] = strings.TrimSpace(value)
+		}
+	}
+	return offered
 }
 
 func (t transfer) lost(err error) error {

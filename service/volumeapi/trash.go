@@ -1,0 +1,168 @@
+package volumeapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/service/volumes"
+)
+
+// Trash returns what is in the trash of the nodes that answer, oldest first.
+func Trash(ctx context.Context, c *control.Control) []api.TrashEntry {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	all := []api.TrashEntry{}
+	for nodeID, found := range c.Volumes.InspectVolumes(ctx, nil, false) {
+		for _, entry := range found.Trash {
+			entry.NodeID, entry.Node = nodeID, control.NodeName(c.View(), nodeID)
+			all = append(all, entry)
+		}
+	}
+	slices.SortFunc(all, func(a, b api.TrashEntry) int {
+		return cmp.Or(a.DeletedAt.Compare(b.DeletedAt), strings.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+func findInTrash(ctx context.Context, c *control.Control, name string) (api.TrashEntry, error) {
+	var ofVolume []string
+	for _, entry := range Trash(ctx, c) {
+		if entry.Name == name {
+			return entry, nil
+		}
+		if entry.Volume == name {
+			ofVolume = append(ofVolume, entry.Name)
+		}
+	}
+	text := fmt.Sprintf("%s is not in the trash of any node that is up: \"shoal volume ls --trash\" lists the trash", name)
+	if len(ofVolume) > 0 {
+		text = fmt.Sprintf("%s is the name of a volume: use the name of its data in the trash, such as %s", name, ofVolume[len(ofVolume)-1])
+	}
+	return api.TrashEntry{}, errdefs.ErrNotFound.WithMessage(text)
+}
+
+// findDeleted returns data in the trash, or data that was set aside.
+func findDeleted(ctx context.Context, c *control.Control, name string) (api.TrashEntry, error) {
+	survey := volumes.NewSurvey(c.View())
+	var aside []api.TrashEntry
+	for _, u := range survey.Volumes {
+		for _, h := range u.Former {
+			if h.Aside == name && name != "" {
+				aside = append(aside, api.TrashEntry{Name: name, Volume: u.Name, NodeID: h.NodeID, Node: survey.NodeName(h.NodeID), DeletedAt: h.Until})
+			}
+		}
+	}
+	if len(aside) == 0 {
+		return findInTrash(ctx, c, name)
+	}
+	for _, entry := range aside {
+		if !survey.Up(entry.NodeID) {
+			return entry, refuse("%s", survey.Away(entry.NodeID))
+		}
+		answers, err := inspect(ctx, c, []string{name}, false, entry.NodeID)
+		if err != nil || answers[entry.NodeID].Volumes[name].HasData {
+			return entry, err
+		}
+	}
+	return api.TrashEntry{}, refuse("node %s no longer has data in volume %s", aside[0].Node, name)
+}
+
+// RemoveFromTrash deletes data in the trash for good.
+func RemoveFromTrash(ctx context.Context, c *control.Control, name string) error {
+	entry, err := findInTrash(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	job := api.VolumeJob{Kind: api.JobDelete, Volumes: []api.JobVolume{{Name: name}}, Purge: true}
+	if _, err := c.Volumes.RunVolumeJob(ctx, entry.NodeID, job, func(uint64) {}); err != nil {
+		return refuse("%v", err)
+	}
+	return nil
+}
+
+// Undelete begins to make data in the trash, or data that was set aside, the data of a volume. Its node becomes
+// the home. What the volume has is set aside.
+func Undelete(ctx context.Context, c *control.Control, name string, r api.Undelete) (api.Started, error) {
+	entry, err := findDeleted(ctx, c, name)
+	if err != nil {
+		return api.Started{}, err
+	}
+	to := cmp.Or(r.To, entry.Volume)
+	if err := mayUndelete(ctx, c, entry, to, r.Force); err != nil {
+		return api.Started{}, err
+	}
+	started := api.Started{ID: api.NewID(), Volumes: []string{to}, Node: entry.Node}
+	err = update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
+		u, err := toRestore(v, survey, to, r.Force)
+		if err != nil {
+			return nil, err
+		}
+		g := volumes.Group{u}
+		started.Warnings = nil
+		if why := refusals(v, g)(entry.NodeID); why != "" && entry.NodeID != u.Home {
+			started.Warnings = append(started.Warnings, fmt.Sprintf("on node %s, %s; \"shoal volume move\" moves the data on", entry.Node, why))
+		}
+		if len(volumes.GroupOf(u)) > 1 && entry.NodeID != u.Home {
+			started.Warnings = append(started.Warnings, "other volumes of the same service are on node "+survey.NodeName(u.Home)+", and the service waits until all are on one node")
+		}
+		if u.Operation != nil {
+			g.Fail("an undelete took its place", c.Now().UTC())
+		}
+		u.Edit().State = api.VolumeReady
+		if u.Version == 0 && to == entry.Volume {
+			u.Labels = entry.Labels
+		}
+		notice := "the data of " + entry.Name
+		g.Begin(api.VolumeOperation{ID: started.ID, Kind: api.OperationRestore, From: u.Home, To: entry.NodeID, Undelete: name, Notice: notice}, c.Now())
+		return g, nil
+	})
+	return started, err
+}
+
+// mayUndelete returns why deleted data cannot become a volume.
+func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, to string, force bool) error {
+	v := c.View()
+	survey := volumes.NewSurvey(v)
+	older := control.ManagerWithout(v, api.FeatureDataSafety)
+	if n, ok := v.Nodes.Get(entry.NodeID); ok && !slices.Contains(n.Features, api.FeatureDataSafety) {
+		older = n
+	}
+	switch {
+	case older != nil:
+		return refuse("node %s runs an older version of shoal, which cannot undelete data: upgrade it first", survey.NodeName(older.ID))
+	case to == entry.Name || strings.HasPrefix(to, api.TrashPrefix):
+		return control.Invalid("--to %s: must be the name of a volume, not that of deleted data", to)
+	}
+	u, err := toRestore(v, survey, to, force)
+	if err != nil {
+		return err
+	}
+	answers, err := inspect(ctx, c, []string{to, entry.Name}, false, entry.NodeID)
+	if err != nil {
+		return err
+	}
+	found := answers[entry.NodeID].Volumes
+	for _, name := range []string{to, entry.Name} {
+		if others := found[name].Others; len(others) > 0 {
+			return refuse("volume %s is in use by container %s on node %s: stop it first", name, others[0], entry.Node)
+		}
+	}
+	switch {
+	case survey.Mounted(entry.Name):
+		return refuse("a service mounts volume %s: remove that mount first", entry.Name)
+	case force:
+	case found[to].HasData:
+		return refuse(hasData, to, entry.Node)
+	case u.Created && u.Home != entry.NodeID:
+		return refuse(hasData, to, survey.NodeName(u.Home))
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package volumes
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+)
+
+// failOver makes a copy the volume if its home has been lost for long enough, and reports whether it does.
+// A new leader counts from its own beginning: after a power cut, the home may be the last host to boot.
+func (p *planner) failOver(g Group) bool {
+	home, s := g[0].Home, g.Settings()
+	since, down := p.downSince(home)
+	if n := p.node(home); !down || s.Manual || len(g.Users()) == 0 || n != nil && n.HostUp { // its containers go on
+		return false
+	}
+	if p.stayingTask(g) != nil {
+		return false
+	}
+	to := p.BestCopy(g)
+	if to == "" || !p.suitable(g)(p.node(to)) || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
+		return false
+	}
+	if p.node(home) != nil && (!p.due(since, s.Failover) || !p.due(p.leading, min(s.Failover, copyRetry))) {
+		return false
+	}
+	if !p.confirmFailover(g, to) {
+		return false
+	}
+	p.FailOver(g, to, p.newID(), nil, p.now)
+	return true
+}
+
+// confirmFailover reports whether a node really has the replicas that the record lists, and no other node
+// has better data.
+func (p *planner) confirmFailover(g Group, to string) bool {
+	confirmed := true
+	for _, u := range g {
+		facts, _ := p.ask("", u.Name, askAgain, "failover", u.versionKey())
+		for _, nodeID := range slices.Sorted(maps.Keys(facts)) {
+			if u.State == api.VolumeReady && nodeID != u.Home {
+				p.reconcile(u, nodeID, facts[nodeID])
+			}
+		}
+		_, answered := facts[to]
+		confirmed = confirmed && answered && !u.Changed()
+	}
+	return confirmed
+}
+
+// stayingTask returns a task that is taken to serve on, with the data of a group, while its node is cut off;
+// nil if there is none. A failover would discard what it writes.
+func (s *Survey) stayingTask(g Group) *api.Task {
+	for _, t := range g.tasks() {
+		if t.NodeID == g[0].Home && s.view.StaysOnDownNode(t) {
+			return t
+		}
+	}
+	return nil
+}
+
+// Remedy says what becomes of volumes whose home is down, and what a user can do.
+func (s *Survey) Remedy(g Group) string {
+	u, to, settings := g[0], s.BestCopy(g), g.Settings()
+	since, _ := s.downSince(u.Home)
+	switch home := s.node(u.Home); {
+	case home != nil && home.HostUp:
+		return "its host answers, so start its daemon or engine"
+	case home == nil && to == "":
+		return fmt.Sprintf("if its host has joined again, \"shoal volume update --home NODE %s\" goes on with its data; otherwise restore a backup, or add --force to start anew", u.Name)
+	case to == "" && u.Backup != nil:
+		return fmt.Sprintf("if it is lost, \"shoal volume restore --force %s\" brings the last backup back", u.Name)
+	case to == "":
+		return fmt.Sprintf("there is no copy: if it is lost, \"shoal volume update --force --home NODE %s\" starts anew", u.Name)
+	}
+	text := fmt.Sprintf("\"shoal volume failover %s\" goes on with the copy of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), s.NodeName(to))
+	if t := s.stayingTask(g); t != nil {
+		return fmt.Sprintf("%s has the label %s and may still be serving, so there is no automatic failover; %s", s.taskName(t), api.StayLabel, text)
+	}
+	if !settings.Manual && len(g.Users()) > 0 && s.suitable(g)(s.node(to)) {
+		text += ", as the swarm does by itself at " + since.Add(settings.Failover).UTC().Format("15:04:05 MST")
+	}
+	return text
+}
+
+// BestCopy returns the node whose copies should take the place of a group's home: the newest among those
+// where its services may run, or else among all. It is "" if no node that is up has complete ones.
+func (s *Survey) BestCopy(g Group) (nodeID string) {
+	suitable, fits := s.suitable(g), false
+	for _, c := range g[0].Copies {
+		at := g.CopiedAt(c.NodeID)
+		if at.IsZero() || !s.Up(c.NodeID) || c.NodeID == g[0].Home {
+			continue
+		}
+		n := s.node(c.NodeID)
+		if ok := suitable(n) && n.Spec.Availability == swarm.NodeAvailabilityActive; nodeID == "" || ok && !fits || ok == fits && at.After(g.CopiedAt(nodeID)) {
+			nodeID, fits = c.NodeID, ok
+		}
+	}
+	return nodeID
+}
+
+// FailOver changes the volumes of a group so that the copies on a node take the place of their home. The
+// new generation replaces the data in answers, which may be nil.
+func (s *Survey) FailOver(g Group, nodeID, id string, answers api.VolumeAnswers, now time.Time) {
+	from, at := g[0].Home, g.CopiedAt(nodeID)
+	if op := g[0].Operation; op != nil && op.Phase == api.PhaseArriving {
+		from = op.From // the present home has never had the data
+	}
+	until, what := now, "the failover from "+s.NodeName(from)
+	if from == "" {
+		what = "the failover"
+	} else if since, down := s.downSince(from); down && !since.IsZero() {
+		until, what = since, s.NodeName(from)+" was lost"
+	}
+	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
+	for _, u := range g {
+		u.abandonArrival()
+		u.Edit().Operation = &api.VolumeOperation{ID: id, Kind: api.OperationFailover, From: from, To: nodeID, Notice: notice}
+		u.arrive(now, until, u.knownData(answers.Of(u.Name))...)
+	}
+}
+
+const timeFormat = "2006-01-02 15:04:05 MST"

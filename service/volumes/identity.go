@@ -1,0 +1,185 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/internal/control"
+)
+
+// identifyAgain is the wait after a home could not store the identity of its data.
+const identifyAgain = time.Minute
+
+// identify has the home store the identity of the volume's data, and learns it if the home knows better.
+func (p *planner) identify(u *Use) {
+	if u.Home == "" || u.Unverified {
+		return
+	}
+	if u.Data.IsZero() { // release fffd74c has written the record
+		u.setData(u.Data.Next(p.now))
+	}
+	if u.Identified || !u.Created || u.Lost != "" || !p.identifies(u.Home) {
+		return
+	}
+	job := api.VolumeJob{Kind: api.JobIdentify, Volumes: Group{u}.jobVolumes()}
+	r, done := p.do(work{key: key(u.ID, "identify", u.Home, u.Data.ID), nodeID: u.Home, job: job, patience: shortPatience, again: identifyAgain})
+	switch {
+	case !done || r.err != nil:
+	case r.Data.ID != u.Data.ID:
+		u.setData(r.Data.Next(p.now, u.Data))
+	default:
+		u.Edit().Identified = true
+		for i, c := range u.Copies {
+			if c.Shrunk { // a user may have confirmed the data, so the transfer is repeated now
+				u.Copies[i].TriedAt = time.Time{}
+			}
+		}
+	}
+}
+
+// setData starts a new generation of the volume's data.
+func (u *Use) setData(data api.DataIdentity) {
+	v := u.Edit()
+	v.Data = data
+	v.Identified = false
+}
+
+// Confirm accepts the data that the home has now, even if it is empty or far smaller than before. The new
+// line makes the nodes move their replicas to the trash.
+func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
+	lost := s.LossAtHome(u, home) != ""
+	if lost {
+		u.spareBackups()
+		u.Edit().Created = home.Exists || home.Lost != ""
+	}
+	if lost || slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return c.Shrunk }) {
+		u.setData(u.Data.NextLine(now, home.Data))
+		u.Lost = ""
+	}
+}
+
+// identifies reports whether a node is up, and stores the identities of data.
+func (s *Survey) identifies(nodeID string) bool {
+	return s.Up(nodeID) && slices.Contains(s.node(nodeID).Features, api.FeatureDataSafety)
+}
+
+// LossAtHome returns why the home does not have the data that the volume had there; "" if it has.
+func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
+	switch {
+	case home.Lost != "":
+		return home.Lost
+	case !u.Created:
+		return ""
+	case !home.Exists:
+		return api.VolumeRemoved
+	case u.Identified && home.Data.IsZero() && !home.HasData && s.identifies(u.Home):
+		return api.VolumeRecreated
+	}
+	return ""
+}
+
+// hasRejoined reports whether a node may be the machine of a former node, which has joined again under a new
+// ID. A clone of that machine would have the same data, but only as of the time when it was made.
+func (s *Survey) hasRejoined(formerID, nodeID string) bool {
+	former, n := s.node(formerID), s.node(nodeID)
+	if former == nil {
+		return true
+	}
+	if n == nil || former.Status.State != swarm.NodeStateDown {
+		return false
+	}
+	return former.Status.Message == control.NodeLeft || former.Description.Hostname == n.Description.Hostname
+}
+
+// identified returns the data with an identity that nodes have reported, by node.
+func identified(facts map[string]api.VolumeFacts) (found []api.FoundData) {
+	for _, id := range slices.Sorted(maps.Keys(facts)) {
+		f := facts[id]
+		if !f.Data.IsZero() {
+			found = append(found, api.FoundData{NodeID: id, Data: f.Data})
+		}
+		if r := f.Replica; r != nil && r.Complete && !r.Data.IsZero() {
+			found = append(found, api.FoundData{NodeID: id, Data: r.Data, Replica: true})
+		}
+	}
+	return found
+}
+
+// knownData returns the generations that a decision about the volume replaces: those that nodes report, and
+// those of a conflict.
+func (u *Use) knownData(facts map[string]api.VolumeFacts) (known []api.DataIdentity) {
+	for _, found := range identified(facts) {
+		if u.Data.Related(found.Data) {
+			known = append(known, found.Data)
+		}
+	}
+	for _, found := range u.Conflict {
+		known = append(known, found.Data)
+	}
+	return known
+}
+
+// newest returns the data that no other data has replaced, with volumes before replicas. If it has more than
+// one identity, the data has diverged.
+func (u *Use) newest(found []api.FoundData) []api.FoundData {
+	newest := slices.DeleteFunc(slices.Clone(found), func(f api.FoundData) bool {
+		// The home may not have stored the record's identity yet.
+		byRecord := u.Data.Replaces(f.Data) && (f.Replica || f.NodeID != u.Home)
+		return byRecord || slices.ContainsFunc(found, func(other api.FoundData) bool { return other.Data.Replaces(f.Data) })
+	})
+	rank := func(f api.FoundData) int {
+		switch {
+		case f.Replica:
+			return 2
+		case f.NodeID != u.Home:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(newest, func(a, b api.FoundData) int { return cmp.Compare(rank(a), rank(b)) })
+	return newest
+}
+
+// choose returns the location of the newest data, or the conflict that a user has to resolve. newest is not empty.
+func (s *Survey) choose(u *Use, newest []api.FoundData) location {
+	// One entry stands for each generation. Only volumes on several nodes, none of them the home, need more.
+	var rivals []api.FoundData
+	for _, f := range newest {
+		sameAs := func(r api.FoundData) bool { return r.Data.ID == f.Data.ID && (f.Replica || r.NodeID == u.Home) }
+		if !slices.ContainsFunc(rivals, sameAs) {
+			rivals = append(rivals, f)
+		}
+	}
+	if first := rivals[0]; len(rivals) == 1 && !first.Replica {
+		return location{Home: first.NodeID, Created: true, Data: first.Data}
+	}
+	return location{Problem: s.describeConflict(u, rivals), Conflict: rivals}
+}
+
+// describeConflict names the data that a user has to choose from, and the commands that choose.
+func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
+	var places, commands []string
+	for _, r := range rivals {
+		node := s.NodeName(r.NodeID)
+		place := fmt.Sprintf("generation %d (since %s)", r.Data.Generation, r.Data.Since.UTC().Format(timeFormat))
+		command := fmt.Sprintf("\"shoal volume update --home %s %s\"", node, u.Name)
+		if r.Replica {
+			place = "a volume replica of " + place
+			command = fmt.Sprintf("\"shoal volume failover %s %s\"", u.Name, node)
+		}
+		places = append(places, "node "+node+" has "+place)
+		commands = append(commands, command)
+	}
+	if len(rivals) == 1 {
+		return fmt.Sprintf("the node with its newest data does not answer, and %s. Start that node, promote the replica with %s, "+
+			"or use the data of another node: \"shoal volume update --force --home NODE %s\"", places[0], commands[0], u.Name)
+	}
+	return fmt.Sprintf("its data has diverged: %s. Choose with %s; the other data is kept", strings.Join(places, ", and "), strings.Join(commands, " or "))
+}

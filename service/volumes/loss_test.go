@@ -1,0 +1,211 @@
+package volumes_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+	"shoal/service/volumeapi"
+)
+
+// held returns the data that a node has under a name.
+func (w *world) held(nodeID, name string) (data *write) {
+	w.locked(func() { data = w.nodes[nodeID].data(name) })
+	return data
+}
+
+// onlyInTrash waits until the trash has one entry, and returns it.
+func (w *world) onlyInTrash() (entry api.TrashEntry) {
+	w.t.Helper()
+	w.await("the trash has one entry", func() bool { return len(volumeapi.Trash(w.ctx, w.Control)) == 1 })
+	return volumeapi.Trash(w.ctx, w.Control)[0]
+}
+
+func TestLostData(t *testing.T) {
+	// unmounted is a reboot after which the volume's disk is missing.
+	unmounted := func(w *world) (replica *write, mount func()) {
+		w.withCopy(nil)
+		w.rest()
+		w.crash("n1")
+		mount = w.empty("n1", "data")
+		replica = w.held("n2", copyPrefix+"data")
+		w.shows("data", api.VolumeStateMissing, "was emptied")
+		w.never("db")
+		if w.held("n2", copyPrefix+"data") != replica {
+			w.t.Fatal("the replica was changed")
+		}
+		return replica, mount
+	}
+	scenarios{
+		"the disk is mounted again": func(w *world) {
+			_, mount := unmounted(w)
+			mount()
+			w.runs("db", "n1")
+			w.shows("data", "ready")
+			w.rest()
+		},
+		"the replica is promoted": func(w *world) {
+			unmounted(w)
+			w.must(w.failOver("data", "", true))
+			w.runs("db", "n2")
+			w.rest()
+		},
+		"deploying again does not start empty": func(w *world) {
+			unmounted(w)
+			w.removeService("db")
+			time.Sleep(time.Hour)
+			w.create("db", mounts("data"))
+			w.never("db")
+			w.copied("data", "n2")
+		},
+		"the user starts anew": func(w *world) {
+			replica, _ := unmounted(w)
+			w.forgetData("data")
+			w.must(volumeapi.Confirm(w.ctx, w.Control, "data"))
+			w.runs("db", "n1")
+			if entry := w.onlyInTrash(); w.held(entry.NodeID, entry.Name) != replica {
+				w.t.Fatalf("the trash does not have the replica: %+v", entry)
+			}
+			w.rest()
+		},
+		"a stopped service loses its volume": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.change("db", replicas(0))
+			time.Sleep(time.Hour)
+			w.removeByHand("n1", "data")
+			w.shows("data", api.VolumeStateMissing, api.VolumeRemoved)
+		},
+		"another container creates the volume again": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			w.crash("n1")
+			w.removeByHand("n1", "data")
+			w.locked(func() { w.nodes["n1"].dir("data") })
+			w.shows("data", api.VolumeStateMissing, api.VolumeRecreated)
+			w.never("db")
+		},
+		"the volume shrinks while it is in use": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			replica := w.held("n2", copyPrefix+"data")
+			w.empty("n1", "data")
+			w.plant("n1", "data")
+			time.Sleep(time.Hour)
+			if c := w.status("data").Copies; len(c) != 1 || !c[0].Shrunk || w.held("n2", copyPrefix+"data") != replica {
+				w.t.Fatalf("the replica has not stayed: %+v", c)
+			}
+			w.must(w.move("data", "n2"))
+			w.ends("data", true, api.ShrunkMarker)
+			began := time.Now()
+			w.must(volumeapi.Confirm(w.ctx, w.Control, "data"))
+			w.onlyInTrash()
+			w.rest()
+			if took := time.Since(began); took > time.Minute {
+				w.t.Errorf("the replica is up to date only after %s", took)
+			}
+		},
+	}.run(t)
+}
+
+func TestLostReplica(t *testing.T) {
+	scenarios{
+		"it is sent again before it is due": func(w *world) {
+			w.withCopy(nil, "shoal.copies.every=24h")
+			w.removeByHand("n2", copyPrefix+"data")
+			w.await("the loss is reported", func() bool { return strings.Contains(w.status("data").Copies[0].Problem, "removed or damaged") })
+			w.rest()
+		},
+		"there is no failover to it": func(w *world) {
+			w.withCopy(nil, "shoal.copies.failover=0s")
+			w.removeByHand("n2", copyPrefix+"data")
+			w.lose("n1")
+			w.never("db")
+			if v := w.volume("data"); v.Home != "n1" {
+				w.t.Fatalf("the home has changed: %+v", v)
+			}
+			w.reconnect("n1")
+			w.runs("db", "n1")
+			w.rest()
+		},
+		"a failover that cannot finish ends when the home returns": func(w *world) {
+			w.withCopy(nil, "shoal.copies.failover=0s")
+			w.failJobs(api.JobActivate, false)
+			w.lose("n1")
+			w.reaches("data", api.PhaseArriving)
+			time.Sleep(time.Hour)
+			w.reconnect("n1")
+			w.runs("db", "n1")
+			w.rest()
+		},
+	}.run(t)
+}
+
+func TestStayingTaskDoesNotFailOver(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		w.withCopy([]option{labeled("shoal.stay=true")}, "shoal.copies.failover=5s")
+		w.lose("n1")
+		time.Sleep(time.Hour)
+		w.shows("data", "down", "no automatic failover", "shoal volume failover data")
+		w.reconnect("n1")
+		w.rest()
+		w.runs("db", "n1")
+	})
+}
+
+func TestUndelete(t *testing.T) {
+	moved := func(w *world) (api.TrashEntry, *write) {
+		w.deploy("db", "n1", mounts("data"))
+		w.must(w.move("data", "n2"))
+		entry := w.onlyInTrash()
+		return entry, w.held("n1", entry.Name)
+	}
+	undelete := func(w *world, name string, r api.Undelete) error {
+		_, err := volumeapi.Undelete(w.ctx, w.Control, name, r)
+		return err
+	}
+	scenarios{
+		"under another name": func(w *world) {
+			entry, data := moved(w)
+			w.must(undelete(w, entry.Name, api.Undelete{To: "earlier"}))
+			w.ends("earlier", false, "is on n1")
+			if w.held("n1", "earlier") != data {
+				w.t.Fatal("the volume does not have the data from the trash")
+			}
+			w.runs("db", "n2")
+		},
+		"in place of the volume, and back": func(w *world) {
+			entry, _ := moved(w)
+			if err := undelete(w, entry.Name, api.Undelete{}); err == nil || !strings.Contains(err.Error(), "--force") {
+				w.t.Fatal(err)
+			}
+			w.must(undelete(w, entry.Name, api.Undelete{Force: true}))
+			w.runs("db", "n1")
+			w.rest()
+			w.must(undelete(w, w.volume("data").Former[0].Aside, api.Undelete{Force: true}))
+			w.runs("db", "n2")
+			w.rest()
+		},
+		"a user's removal leaves nothing in the trash": func(w *world) {
+			w.withCopy(nil)
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.must(volumeapi.Remove(w.ctx, w.Control, "data", false))
+			w.await("the volume is removed", func() bool { return w.volume("data").ID == "" })
+			if trash := volumeapi.Trash(w.ctx, w.Control); len(trash) > 0 {
+				w.t.Fatalf("%+v", trash)
+			}
+		},
+		"the volume of a preview": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.must(volumeapi.Discard(w.ctx, w.Control, "data"))
+			w.await("the volume is removed", func() bool { return w.volume("data").ID == "" })
+			w.must(undelete(w, w.onlyInTrash().Name, api.Undelete{}))
+			w.ends("data", false, "is on n1")
+			w.create("db", mounts("data"))
+			w.runs("db", "n1")
+		},
+	}.run(t)
+}

@@ -1,0 +1,133 @@
+package volumes_test
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+)
+
+// TestRandomDisasters is TestRandom with restores of the cluster, machines that join again, and volumes and
+// replicas that are emptied or removed. No data may be deleted that is nowhere else, no task may start empty, and
+// none may start with earlier data unless a user has accepted that or the nodes with newer data were out of reach.
+func TestRandomDisasters(t *testing.T) {
+	rounds, _ := strconv.Atoi(os.Getenv("SHOAL_SOAK"))
+	for seed := range uint64(100 * max(rounds, 1)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			simulateSeed(t, seed, 2+int(seed%3), func(w *world) {
+				d := &disasters{chaos: newChaos(w)}
+				w.rest() // a backup from before a volume's first task says nothing about that volume
+				d.saved = append(d.saved, w.saveCluster())
+				for range 25 {
+					time.Sleep(w.about(pick(w, 20*time.Millisecond, 500*time.Millisecond, 2*time.Second, 12*time.Second)))
+					if pick(w, true, false, false) {
+						d.strike()
+					} else {
+						d.act()
+					}
+				}
+				d.recover()
+				d.end()
+				w.rest()
+			})
+		})
+	}
+}
+
+// disasters adds the faults that make the cluster's record wrong.
+type disasters struct {
+	*chaos
+	saved [][]byte // backups of the cluster
+}
+
+func (d *disasters) strike() {
+	w := d.world
+	node, volume := pick(w, w.machines()...), pick(w, d.volumes...)
+	switch n := w.record.intN(12); {
+	case n < 3:
+		d.saved = append(d.saved, w.saveCluster())
+	case n < 5:
+		d.reconnectAll()
+		w.restoreCluster(pick(w, d.saved...))
+		time.Sleep(time.Minute) // all nodes report
+	case n < 7:
+		w.rejoin(node)
+	case n < 8:
+		w.removeByHand(node, copyPrefix+volume)
+	case n < 9:
+		w.empty(node, copyPrefix+volume)
+	case n < 11:
+		if !w.volume(volume).Identified || w.volume(volume).Operation != nil {
+			return // a volume that is replaced just as it gets its identity looks like a new one
+		}
+		w.crash(node)
+		if pick(w, true, false) {
+			w.empty(node, volume)
+		} else {
+			w.removeByHand(node, volume)
+			d.keepsServices = true // a service that is created anew may start empty after this
+		}
+	case !d.lossless:
+		w.lose(node)
+		w.crash(node)
+		w.record.blind.Store(true)
+		w.restoreCluster(pick(w, d.saved...))
+	}
+}
+
+func (d *disasters) reconnectAll() {
+	for _, id := range d.machines() {
+		d.reconnect(id)
+	}
+}
+
+// recover ends all faults, and does what the messages of the cluster ask of its user.
+func (d *disasters) recover() {
+	w := d.world
+	w.failJobs("", false)
+	d.reconnectAll()
+	time.Sleep(2 * time.Minute)
+	for n := range w.View().Nodes.All() {
+		if n.Status.State == swarm.NodeStateDown {
+			w.edit(func(tx *store.Tx) error { return tx.Delete(api.KindNode, n.ID) })
+		}
+	}
+	for range 2 {
+		for _, name := range d.volumes {
+			time.Sleep(90 * time.Second)
+			d.decide(name)
+		}
+	}
+}
+
+// decide chooses the data of a volume that waits for its user, which it may only do for a reason.
+func (d *disasters) decide(name string) {
+	w, v := d.world, d.volume(name)
+	_, hasHome := w.View().Nodes.Get(v.Home)
+	if v.Lost == "" && v.Problem == "" && (hasHome || v.Home == "") {
+		return
+	}
+	var destroyed bool
+	w.locked(func() { destroyed = len(w.destroyed[name]) > 0 })
+	if !destroyed && !w.record.blind.Load() && !w.record.wasSetBack(name) {
+		w.t.Errorf("volume %s waits for its user, although all its data is there: %+v", name, w.status(name))
+	}
+	if holders := w.holders(name); len(holders) > 0 {
+		w.must(w.setHome(name, pick(w, holders...), false))
+	} else if w.failOver(name, "", true) != nil {
+		w.forgetData(name)
+		home := pick(w, w.machines()...)
+		if slices.Contains(w.machines(), v.Home) {
+			home = v.Home
+		}
+		w.must(w.setHome(name, home, true))
+	}
+}

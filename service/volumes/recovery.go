@@ -1,0 +1,208 @@
+package volumes
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+)
+
+// reconnectTime is how long a new leader waits for nodes that are down before it verifies a volume without them.
+const reconnectTime = 30 * time.Second
+
+// AfterRecovery marks all volumes as unverified. It is part of the first write after a restore of the cluster
+// or a forced new cluster: data may have moved since the state was saved, so none of its orders may be carried out.
+func AfterRecovery(tx *store.Tx, now time.Time) error {
+	if tx.Volumes.Len() == 0 {
+		return nil
+	}
+	for _, vol := range slices.Collect(tx.Volumes.All()) {
+		if vol.State == api.VolumeShared {
+			continue
+		}
+		u := &Use{Volume: vol, stored: vol}
+		u.forgetOrders(now.UTC())
+		u.unverify(now.UTC())
+		if err := u.Put(tx); err != nil {
+			return err
+		}
+	}
+	for _, t := range slices.Collect(tx.Tasks.All()) {
+		if len(t.Volumes) == 0 || !placed(t) || !api.Before(t.Status.State, running) {
+			continue
+		}
+		t = api.Clone(t)
+		t.DesiredState = swarm.TaskStateShutdown // its node would start it without waiting for the verification
+		if err := tx.Put(t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forgetOrders ends the operation of a volume, and withdraws the orders to delete data.
+func (u *Use) forgetOrders(now time.Time) {
+	v := u.Edit()
+	if op := v.Operation; op != nil {
+		if op.Phase == api.PhaseArriving { // if the data has arrived, its identity shows that
+			v.Home = op.From
+			v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == op.From && h.Aside == "" })
+		}
+		u.end("the cluster was restored or recovered", true, now)
+	}
+	v.Purge = false
+	for i := range v.Former {
+		v.Former[i].Moved = false
+	}
+	for i, c := range v.Copies {
+		if c.Unwanted {
+			v.Copies[i] = api.VolumeCopy{NodeID: c.NodeID}
+		}
+	}
+}
+
+// unverify makes tasks wait until all nodes have been asked what they have of the volume.
+func (u *Use) unverify(now time.Time) {
+	if u.Operation != nil {
+		Group{u}.Fail("the nodes have other data than the cluster expected", now)
+	}
+	v := u.Edit()
+	v.State = api.VolumeLocating
+	v.Unverified = true
+}
+
+// awaitsNodes reports whether nodes that have not answered may still connect to this leader.
+func (p *planner) awaitsNodes(facts map[string]api.VolumeFacts) bool {
+	for n := range p.view.Nodes.All() {
+		if _, answered := facts[n.ID]; !answered && n.Status.Message != control.NodeLeft {
+			return !p.due(p.leading, reconnectTime)
+		}
+	}
+	return false
+}
+
+// verify finds the data of a volume whose record may be out of date. Unlike find, it does not believe the
+// stored tasks, and never concludes that a volume which had data is empty.
+func (s *Survey) verify(u *Use, facts map[string]api.VolumeFacts) location {
+	if problem := s.silentNode(facts); problem != "" {
+		return location{Problem: problem, Conflict: u.Conflict}
+	}
+	found := slices.DeleteFunc(identified(facts), func(f api.FoundData) bool {
+		// Unrelated data may be this volume's, if the volume was removed and created again since the record.
+		return !u.Data.Related(f.Data) && f.Data.Since.Before(u.Data.Since) && f.NodeID != u.Home
+	})
+	for _, f := range u.Conflict { // a conflict does not end because one of its nodes goes down
+		if _, answered := facts[f.NodeID]; !answered && s.node(f.NodeID) != nil {
+			found = append(found, f)
+		}
+	}
+	if assumed, ok := s.assumedAtHome(u, facts, found); ok {
+		found = append(found, assumed)
+	}
+	newest := u.newest(found)
+	isRecorded := func(f api.FoundData) bool {
+		return f.Data.ID == u.Data.ID && f.Replica || f.NodeID == u.Home && !f.Replica
+	}
+	if slices.ContainsFunc(newest, func(f api.FoundData) bool { return !isRecorded(f) }) {
+		return s.choose(u, newest)
+	}
+	return s.verifyWithoutIdentity(u, facts)
+}
+
+// assumedAtHome returns the data that the record places on the home, if the home cannot speak for itself.
+func (s *Survey) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found []api.FoundData) (api.FoundData, bool) {
+	home, answered := facts[u.Home]
+	assumed := api.FoundData{NodeID: u.Home, Data: u.Data}
+	switch {
+	case u.Data.IsZero() || !u.Created || s.node(u.Home) == nil:
+		return assumed, false
+	case answered:
+		return assumed, home.HasData && home.Data.IsZero()
+	}
+	accountedFor := func(f api.FoundData) bool {
+		return !f.Replica && (f.NodeID == u.Home || f.Data.ID == u.Data.ID && s.hasRejoined(u.Home, f.NodeID))
+	}
+	return assumed, !slices.ContainsFunc(found, accountedFor)
+}
+
+// verifyWithoutIdentity decides when no identity contradicts the record. Data that release fffd74c has written
+// may still be newer than the home's.
+func (s *Survey) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts) location {
+	home, answered := facts[u.Home]
+	if u.Home == "" || !u.Created && !home.HasData && home.Lost == "" {
+		return s.search(u, facts)
+	}
+	homeHasNone := answered && !home.HasData && home.Data.IsZero()
+	var others []string
+	for _, id := range slices.Sorted(maps.Keys(facts)) {
+		f := facts[id]
+		_, hadReplica := u.CopyOn(id)
+		unidentified := f.HasData && f.Data.IsZero() && (u.Data.IsZero() || !s.identifies(id))
+		if id != u.Home && unidentified && (hadReplica || u.isFormer(id) || homeHasNone || !answered) {
+			others = append(others, id)
+		}
+	}
+	switch {
+	case len(others) == 0:
+		return location{Home: u.Home, Created: true, Data: home.Data}
+	case homeHasNone && len(others) == 1:
+		return location{Home: others[0], Created: true}
+	case !homeHasNone:
+		others = append(others, u.Home)
+	}
+	return s.undecided(u, "it has data on "+s.nodeList(others))
+}
+
+// resume lets a volume go on with the data that its verification has found.
+func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, now time.Time) {
+	v := u.Edit()
+	v.State = api.VolumeReady
+	v.Created = true
+	home, answered := facts[at.Home]
+	if !answered {
+		return // it is verified again when its home is back
+	}
+	if from := v.Home; from != at.Home {
+		rejoined := at.Data.ID == v.Data.ID && !at.Data.IsZero()
+		if rejoined {
+			v.Home = "" // the former node ID has no data of its own to set aside
+		}
+		u.changeHome(at.Home, now, false)
+		v.Fresh, v.Notice, v.Bytes = false, "", 0
+	}
+	v.Unverified = false
+	v.Lost = s.LossAtHome(u, home)
+	// Nodes that have not answered may have newer data. A new generation shows later that both were written.
+	switch {
+	case !home.Data.IsZero() && !v.Data.Replaces(home.Data):
+		u.setData(home.Data.Next(now, v.Data))
+	case v.Lost == "" || !home.Data.IsZero():
+		u.setData(v.Data.Next(now))
+	}
+}
+
+// learnReplicas corrects the volume's replicas by what their nodes have.
+func (s *Survey) learnReplicas(u *Use, facts map[string]api.VolumeFacts) {
+	for _, id := range slices.Sorted(maps.Keys(facts)) {
+		r := facts[id].Replica
+		c, listed := u.CopyOn(id)
+		switch {
+		case !s.identifies(id) || c.Unwanted:
+		case r == nil || !r.Complete:
+			if listed && !c.At.IsZero() {
+				*u.editCopy(id) = api.VolumeCopy{NodeID: id}
+			}
+		case !r.Data.IsZero() && (listed || u.Data.Related(r.Data) || u.inConflict(r.Data)) && !c.At.Equal(r.At):
+			*u.editCopy(id) = api.VolumeCopy{NodeID: id, At: r.At}
+		}
+	}
+}
+
+func (u *Use) inConflict(data api.DataIdentity) bool {
+	return slices.ContainsFunc(u.Conflict, func(f api.FoundData) bool { return f.Data.ID == data.ID })
+}

@@ -1,0 +1,283 @@
+package volumes_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/clusterapi"
+	"shoal/internal/api"
+	"shoal/service/volumeapi"
+)
+
+// status returns what users see of a volume.
+func (w *world) status(name string) api.VolumeStatus {
+	w.t.Helper()
+	s, err := volumeapi.Get(w.ctx, w.Control, name, false)
+	w.must(err)
+	return s
+}
+
+// shows waits until a volume has a state, and its problem has some words.
+func (w *world) shows(name, state string, words ...string) {
+	w.t.Helper()
+	w.until(func() string {
+		s := w.status(name)
+		if s.State != state || slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(s.Problem, word) }) {
+			return "volume " + name + " is " + s.State + ": " + s.Problem
+		}
+		return ""
+	})
+}
+
+// failedOverAfterSave saves the cluster while db runs on n1, and then fails over to n2. n1 stays down.
+func (w *world) failedOverAfterSave() (saved []byte) {
+	w.t.Helper()
+	w.withCopy(nil, "shoal.copies.failover=manual")
+	w.rest()
+	saved = w.saveCluster()
+	w.lose("n1")
+	w.crash("n1")
+	time.Sleep(time.Minute)
+	w.must(w.failOver("data", "", false))
+	w.runs("db", "n2")
+	w.copied("data", "n3")
+	return saved
+}
+
+// The models of the nodes fail these tests if a task starts with anything but the last write.
+func TestClusterRestore(t *testing.T) {
+	scenarios{
+		"nothing has changed, and the task goes on": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			task := w.tasks("db")[0]
+			w.restoreCluster(w.saveCluster())
+			w.rest()
+			if now, _ := w.View().Tasks.Get(task.ID); now.Status.State != swarm.TaskStateRunning || now.DesiredState != swarm.TaskStateRunning {
+				w.t.Fatalf("the task was disturbed: %+v", now)
+			}
+		},
+		"after a move": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.rest()
+			saved := w.saveCluster()
+			w.must(w.move("data", "n3"))
+			w.runs("db", "n3")
+			w.rest()
+			w.restoreCluster(saved)
+			w.runs("db", "n3")
+			w.rest()
+		},
+		"the record says that the node with the data has to delete it": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.change("db", replicas(0))
+			time.Sleep(time.Minute)
+			w.must(w.move("data", "n2"))
+			w.ends("data", false, "moved")
+			saved := w.saveCluster()
+			w.must(w.move("data", "n1"))
+			w.ends("data", false, "moved")
+			w.change("db", replicas(1))
+			w.runs("db", "n1")
+			w.restoreCluster(saved)
+			w.removeService("db")
+			time.Sleep(time.Hour)
+			w.create("db", mounts("data"))
+			w.runs("db", "n1")
+			w.rest()
+		},
+		"the record says that the volume is being removed": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.failJobs(api.JobDelete, false)
+			w.must(volumeapi.Remove(w.ctx, w.Control, "data", false))
+			saved := w.saveCluster()
+			w.failJobs("", false)
+			w.await("the volume is removed", func() bool { return w.volume("data").ID == "" })
+			w.forgetData("data")
+			w.deploy("db", "n1", mounts("data"))
+			w.restoreCluster(saved)
+			time.Sleep(time.Hour)
+			w.create("db", mounts("data"))
+			w.runs("db", "n1")
+		},
+		"after a failover": func(w *world) {
+			w.restoreCluster(w.failedOverAfterSave())
+			w.runs("db", "n2")
+			w.reconnect("n1")
+			w.rest()
+			w.runs("db", "n2")
+			w.same("nodes with data set aside", func() []string { return w.holders(w.volume("data").Former[0].Aside) }, "n1")
+		},
+		"after a failover, while both nodes are down": func(w *world) {
+			saved := w.failedOverAfterSave()
+			w.lose("n2")
+			w.lose("n3")
+			w.restoreCluster(saved)
+			time.Sleep(time.Hour)
+			w.crash("n2")
+			w.reconnect("n2")
+			w.runs("db", "n2")
+		},
+		"only a replica shows that there is newer data": func(w *world) {
+			saved := w.failedOverAfterSave()
+			w.lose("n2")
+			w.crash("n2")
+			w.reconnect("n1")
+			w.restoreCluster(saved)
+			w.shows("data", api.VolumeStateConflict, "node n3 has a volume replica", "shoal volume failover data n3")
+			w.never("db")
+			w.reconnect("n2")
+			w.runs("db", "n2")
+			w.rest()
+		},
+		"the replica with newer data is promoted": func(w *world) {
+			saved := w.failedOverAfterSave()
+			w.lose("n2")
+			w.crash("n2")
+			w.reconnect("n1")
+			w.restoreCluster(saved)
+			w.shows("data", api.VolumeStateConflict)
+			w.must(w.failOver("data", "n3", false))
+			w.runs("db", "n3")
+			w.reconnect("n2")
+			w.rest()
+			w.runs("db", "n3")
+		},
+	}.run(t)
+}
+
+func TestDivergedData(t *testing.T) {
+	all := scenarios{}
+	for chosen, other := range map[string]string{"n1": "n2", "n2": "n1"} {
+		all["the user chooses "+chosen] = func(w *world) {
+			saved := w.failedOverAfterSave()
+			w.lose("n2")
+			w.crash("n2")
+			w.lose("n3")
+			w.reconnect("n1")
+			w.record.allowEarlier("data", true) // no node that is up knows better
+			w.restoreCluster(saved)
+			time.Sleep(time.Hour)
+			w.runs("db", "n1")
+			w.reconnect("n2")
+			w.reconnect("n3")
+			w.shows("data", api.VolumeStateConflict, "diverged", "update --home n1 data", "update --home n2 data")
+			w.waits("db", "needs a decision")
+			w.lose("n2") // that does not decide anything
+			w.never("db")
+			w.reconnect("n2")
+			time.Sleep(time.Minute)
+			var discarded *write
+			w.locked(func() { discarded = w.nodes[other].data("data") })
+			w.must(w.setHome("data", chosen, false))
+			w.runs("db", chosen)
+			w.rest()
+			w.locked(func() {
+				if w.nodes[other].data(w.volume("data").Former[0].Aside) != discarded {
+					w.t.Errorf("%s has not kept its data", other)
+				}
+			})
+		}
+	}
+	all.run(t)
+}
+
+// Release fffd74c stores no identities, so only a user can tell which of two volumes is newer.
+func TestClusterRestoreWithOlderNodes(t *testing.T) {
+	downgraded := func(w *world) {
+		for _, id := range w.machines() {
+			w.downgrade(id)
+		}
+	}
+	scenarios{
+		"after a move": func(w *world) {
+			downgraded(w)
+			w.deploy("db", "n1", mounts("data"))
+			saved := w.saveCluster()
+			w.must(w.move("data", "n3"))
+			w.runs("db", "n3")
+			w.rest()
+			w.restoreCluster(saved)
+			w.runs("db", "n3")
+		},
+		"after a failover": func(w *world) {
+			downgraded(w)
+			saved := w.failedOverAfterSave()
+			w.restoreCluster(saved)
+			w.reconnect("n1")
+			w.waits("db", "it has data on n1 and n2: choose with")
+			w.never("db")
+		},
+		"after their upgrade": func(w *world) {
+			downgraded(w)
+			w.withCopy(nil)
+			for _, id := range w.machines() {
+				w.upgrade(id)
+			}
+			time.Sleep(10 * time.Minute)
+			saved := w.saveCluster()
+			w.must(w.failOver("data", "", true))
+			w.runs("db", "n2")
+			w.restoreCluster(saved)
+			w.rest()
+			w.runs("db", "n2")
+		},
+	}.run(t)
+}
+
+func TestRejoin(t *testing.T) {
+	scenarios{
+		"the home joins again": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			w.runs("db", w.rejoin("n1"))
+			w.must(clusterapi.RemoveNode(w.ctx, w.Control, "n1", false))
+			w.rest()
+		},
+		"its old entry is removed at once": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			id := w.rejoin("n1")
+			w.removeNode("n1")
+			w.runs("db", id)
+			w.rest()
+		},
+		"a home is not removed without force": func(w *world) {
+			w.withCopy(nil)
+			w.lose("n1")
+			time.Sleep(time.Minute)
+			err := clusterapi.RemoveNode(w.ctx, w.Control, "n1", false)
+			if err == nil || !strings.Contains(err.Error(), "has the data of volume data") {
+				w.t.Fatal(err)
+			}
+			w.must(clusterapi.RemoveNode(w.ctx, w.Control, "n1", true))
+			w.runs("db", "n2")
+		},
+		"after a failover, its data is set aside": func(w *world) {
+			w.withCopy(nil)
+			w.removeNode("n1")
+			w.runs("db", "n2")
+			id := w.rejoin("n1")
+			w.await("the data is listed", func() bool { former := w.status("data").Former; return len(former) == 1 && former[0].Volume != "data" })
+			w.same("nodes with data set aside", func() []string { return w.holders(w.volume("data").Former[0].Aside) }, id)
+			w.rest()
+		},
+		"a clone of the home does not take its place": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.rest()
+			w.locked(func() {
+				clone := *w.nodes["n1"].dirs["data"]
+				w.nodes["n3"].dirs["data"] = &clone
+			})
+			time.Sleep(time.Hour)
+			w.lose("n1")
+			w.never("db")
+		},
+	}.run(t)
+}

@@ -1,0 +1,48 @@
+package volumes
+
+import (
+	"slices"
+	"time"
+
+	"shoal/internal/api"
+)
+
+// confirm asks the home whether the volume has data: a task may end before it is seen running.
+func (p *planner) confirm(u *Use) {
+	if u.Created || u.Operation != nil || !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, u.Home) }) {
+		return
+	}
+	var last time.Time // each task is a reason to ask again
+	for _, t := range u.Tasks {
+		if t.NodeID == u.Home && t.UpdatedAt.After(last) {
+			last = t.UpdatedAt
+		}
+	}
+	if facts, _ := p.ask(u.Home, u.Name, lookAgain, "confirm", stamp(last)); facts[u.Home].HasData {
+		u.Edit().Created = true
+	}
+}
+
+// release lets go of a home that has no data: a service that cannot run there need not wait for it, and a
+// volume without services need not be listed.
+func (p *planner) release(u *Use) {
+	if u.Operation != nil || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.NodeID != "" && !ended(t) }) {
+		return
+	}
+	waiting := slices.IndexFunc(u.Tasks, func(t *api.Task) bool { return !ended(t) && t.Status.Err != "" && !t.NotBefore.After(t.UpdatedAt) })
+	forgettable := len(u.Users) == 0 && len(u.Copies)+len(u.Former) == 0 && u.Backup == nil
+	switch {
+	case u.Home == "":
+		p.deleted[u] = forgettable && p.due(u.UpdatedAt, keepEmpty)
+	case !p.Up(u.Home):
+	case waiting >= 0 && u.Lost == "":
+		facts, _ := p.ask(u.Home, u.Name, lookAgain, "release", u.Tasks[waiting].ID)
+		if f, answered := facts[u.Home]; answered && !f.HasData && p.LossAtHome(u, f) == "" {
+			u.Edit().State = api.VolumeLocating
+		}
+	case forgettable:
+		facts, _ := p.ask(u.Home, u.Name, lookAgain, "forget", stamp(u.UpdatedAt))
+		f, answered := facts[u.Home]
+		p.deleted[u] = answered && !f.HasData && f.Lost == "" && p.due(u.UpdatedAt, keepEmpty)
+	}
+}

@@ -1,0 +1,199 @@
+package volume
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sys/unix"
+
+	"shoal/internal/api"
+	"shoal/task"
+)
+
+// containers creates volumes as an engine does, and has every container exit at once.
+type containers struct {
+	task.Executor
+	engine *engine
+	mount  mount.Mount // of the last container
+}
+
+func (c *containers) Create(ctx context.Context, _ *api.NodeState, a *api.Assignment) (string, string, error) {
+	id := api.NewID()
+	c.mount = a.Revision.Spec.TaskTemplate.ContainerSpec.Mounts[0]
+	c.engine.mounts[id] = []string{c.mount.Source}
+	_, err := c.engine.CreateVolume(ctx, c.mount.Source, nil)
+	return id, "", err
+}
+
+func (*containers) Start(context.Context, string) error { return nil }
+
+func (*containers) Inspect(_ context.Context, id string) (*task.Container, error) {
+	return &task.Container{ID: id, Phase: task.Exited}, nil
+}
+
+// host runs tasks with the volume "data".
+type host struct {
+	*testing.T
+	*engine
+	agent    *Agent
+	inner    *containers
+	executor *Executor
+	volume   api.TaskVolume
+	last     string // the last container
+}
+
+func newHost(t *testing.T) *host {
+	h := &host{T: t, volume: api.TaskVolume{Name: "data", Data: api.DataIdentity{}.Next(occasion)}}
+	h.agent, h.engine = newAgent(t)
+	h.inner = &containers{engine: h.engine}
+	h.executor = NewExecutor(h.inner, h.engine)
+	return h
+}
+
+func (h *host) start() (err error) {
+	revision := &api.Revision{}
+	revision.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}}
+	a := &api.Assignment{Task: &api.Task{Volumes: []api.TaskVolume{h.volume}}, Revision: revision}
+	if h.last, _, err = h.executor.Create(h.Context(), &api.NodeState{Node: &api.Node{}}, a); err != nil {
+		return err
+	}
+	return h.executor.Start(h.Context(), h.last)
+}
+
+// run starts a first task that writes the volume, and has the leader look at it.
+func (h *host) run() {
+	must(h.T, h.start())
+	h.put("data", "rows")
+	h.volume.Expected, h.volume.Identified = true, true
+	if f := h.facts(); !f.HasData || f.Data.ID != h.volume.Data.ID {
+		h.Fatalf("%+v", f)
+	}
+}
+
+func (h *host) exit() {
+	_, err := h.executor.Inspect(h.Context(), h.last)
+	must(h.T, err)
+}
+
+func (h *host) facts() api.VolumeFacts {
+	found, err := h.agent.Inspect(h.Context(), nil, false)
+	must(h.T, err)
+	return found.Volumes["data"]
+}
+
+func (h *host) removeFiles() { must(h.T, os.Remove(filepath.Join(h.data("data"), "file"))) }
+
+// replaceDirectory leaves an empty directory in place of the volume's.
+func (h *host) replaceDirectory() {
+	must(h.T, os.Rename(h.data("data"), filepath.Join(h.TempDir(), "old")), os.Mkdir(h.data("data"), 0o755))
+}
+
+func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
+	for name, c := range map[string]struct {
+		happens func(h *host)
+		loss    string // "" if the next task starts
+	}{
+		"the application empties its volume": {func(h *host) { h.removeFiles(); h.exit() }, ""},
+		"it does so just before a reboot":    {func(h *host) { h.removeFiles() }, ""},
+		"it empties a volume that has backups": {func(h *host) {
+			_, err := h.agent.source(h.Context(), "data")
+			must(h.T, err)
+			h.removeFiles()
+			h.exit()
+		}, "was emptied"},
+		"the volume is emptied while no task runs": {func(h *host) { h.exit(); h.removeFiles() }, "was emptied"},
+		"that is allowed by a label": {func(h *host) {
+			h.exit()
+			h.removeFiles()
+			h.volume.MayShrink = true
+		}, ""},
+		"the directory is another one after a reboot": {(*host).replaceDirectory, "replaced by an empty one"},
+		"the directory is a new file system": {func(h *host) {
+			h.replaceDirectory()
+			must(h.T, os.Mkdir(filepath.Join(h.data("data"), "lost+found"), 0o700))
+		}, "replaced by an empty one"},
+		"the directory is missing": {func(h *host) { must(h.T, os.RemoveAll(h.data("data"))) }, "directory is missing"},
+		"the volume is created again": {func(h *host) {
+			must(h.T, os.RemoveAll(filepath.Dir(h.data("data"))), os.MkdirAll(h.data("data"), 0o755))
+		}, api.VolumeRecreated},
+		"a user puts the data into a new volume": {func(h *host) {
+			must(h.T, os.RemoveAll(filepath.Dir(h.data("data"))))
+			h.put("data", "restored by hand")
+		}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t)
+			h.run()
+			c.happens(h)
+			err := h.start()
+			if c.loss == "" {
+				must(t, err)
+				return
+			}
+			if err == nil || !strings.Contains(err.Error(), c.loss) {
+				t.Fatalf("got %v, want %q", err, c.loss)
+			}
+			if _, err := h.agent.source(t.Context(), "data"); err == nil && c.loss != api.VolumeRecreated {
+				t.Error("the volume can be backed up")
+			}
+			h.volume.Data, h.volume.Identified = h.volume.Data.Next(occasion), c.loss == api.VolumeRecreated
+			if err := h.start(); err == nil {
+				t.Error("a new generation is taken for a confirmation")
+			}
+			h.volume.Data, h.volume.Identified = h.volume.Data.NextLine(occasion), false
+			must(t, h.start())
+		})
+	}
+}
+
+// TestDiskIsNotMounted: the directory below the mount point has files, too, and the container is started again
+// by a new daemon, as after a reboot without managers.
+func TestDiskIsNotMounted(t *testing.T) {
+	h := newHost(t)
+	h.put("data", "from before the disk was added")
+	if err := unix.Mount("tmpfs", h.data("data"), "tmpfs", 0, "size=1m"); err != nil {
+		t.Skipf("cannot mount a file system: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(h.data("data"), 0) })
+	h.run()
+	must(t, unix.Unmount(h.data("data"), 0))
+	if err := NewExecutor(h.inner, h.engine).Start(t.Context(), h.last); err == nil || !strings.Contains(err.Error(), "is not mounted") {
+		t.Errorf("without the disk: %v", err)
+	}
+	if f := h.facts(); f.Exists || f.HasData || !strings.Contains(f.Lost, "is not mounted") {
+		t.Errorf("%+v", f)
+	}
+	must(t, unix.Mount("tmpfs", h.data("data"), "tmpfs", 0, "size=1m"))
+	h.put("data", "rows")
+	must(t, h.start())
+}
+
+func TestNewVolumeSurvivesPrune(t *testing.T) {
+	h := newHost(t)
+	h.run()
+	if o := h.inner.mount.VolumeOptions; o == nil || o.DriverConfig.Options[api.PruneGuardOption] != api.PruneGuardValue {
+		t.Errorf("the mount of a new volume: %+v", o)
+	}
+	must(t, h.start())
+	if o := h.inner.mount.VolumeOptions; o != nil {
+		t.Errorf("the mount of a volume that exists: %+v", o)
+	}
+}
+
+// TestOlderLeaderStartsAnew: a leader of release fffd74c only stops expecting the volume.
+func TestOlderLeaderStartsAnew(t *testing.T) {
+	h := newHost(t)
+	h.run()
+	h.replaceDirectory()
+	h.volume = api.TaskVolume{Name: "data", Expected: true}
+	if err := h.start(); err == nil {
+		t.Error("the task starts without its data")
+	}
+	h.volume.Expected = false
+	must(t, h.start())
+}

@@ -1,0 +1,63 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+
+	"shoal/internal/api"
+)
+
+// identify stores the identity of a volume's data. The result has the identity that the data has afterwards.
+func (a *Agent) identify(ctx context.Context, v api.JobVolume) (api.JobResult, error) {
+	own, ok, err := a.find(ctx, v.Name)
+	if err != nil {
+		return api.JobResult{}, err
+	}
+	if !ok || own.left() {
+		return api.JobResult{}, fmt.Errorf("volume %s is gone from its engine", v.Name)
+	}
+	r, err := own.editRecord(func(r *record) {
+		r.assign(v.Data)
+		r.see(own.look())
+	})
+	return api.JobResult{Data: r.Data}, err
+}
+
+// mayGiveUp returns an error if the leader wants to get rid of data without knowing that it is newer than
+// the volume's, or has diverged from it. The leader then finds the data in the node's inventory.
+func (a *Agent) mayGiveUp(ctx context.Context, name string, known api.DataIdentity) error {
+	v, ok, err := a.find(ctx, name)
+	if err != nil || !ok || v.left() {
+		return err
+	}
+	return v.mayGiveUp(known)
+}
+
+func (v local) mayGiveUp(known api.DataIdentity) error {
+	if r, _ := v.record(); known.Misses(r.Data) {
+		return fmt.Errorf("volume %s has data of generation %d, which the cluster does not know yet", v.name, r.Data.Generation)
+	}
+	return nil
+}
+
+// source returns a volume that is to be backed up, and so has to have its data.
+func (a *Agent) source(ctx context.Context, name string) (local, error) {
+	v, _, err := a.sourceWith(ctx, name, func(r *record) { r.Valued = true })
+	return v, err
+}
+
+// sourceWith returns a volume that has to have its data, and its record after a change.
+func (a *Agent) sourceWith(ctx context.Context, name string, change func(*record)) (local, record, error) {
+	v, ok, err := a.find(ctx, name)
+	if err != nil {
+		return v, record{}, err
+	}
+	if !ok || v.left() {
+		return v, record{}, fmt.Errorf("volume %s is gone from its engine", name)
+	}
+	r, loss := v.observe(change)
+	if loss != "" {
+		return v, r, fmt.Errorf("volume %s has lost its data: %s", name, loss)
+	}
+	return v, r, nil
+}

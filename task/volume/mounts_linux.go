@@ -1,0 +1,51 @@
+package volume
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"shoal/internal/api"
+)
+
+// withMountOptions returns an assignment whose mounts are adapted to the state of their volumes. The engine
+// must not fill a volume whose data has yet to arrive with the image's files, and the volumes that it creates
+// have to survive a prune.
+func withMountOptions(a *api.Assignment, created []string) *api.Assignment {
+	var arriving []string
+	for _, v := range a.Task.Volumes {
+		if v.Arriving {
+			arriving = append(arriving, v.Name)
+		}
+	}
+	if len(arriving)+len(created) == 0 {
+		return a
+	}
+	names := map[string]string{} // by source, which may have placeholders
+	for _, m := range api.VolumeMounts(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot) {
+		names[m.Source] = m.Name
+	}
+	a = api.Clone(a)
+	a.Revision = api.Clone(a.Revision)
+	c := api.Clone(a.Revision.Spec.TaskTemplate.ContainerSpec)
+	c.Mounts = slices.Clone(c.Mounts)
+	a.Revision.Spec.TaskTemplate.ContainerSpec = c
+	for i, m := range c.Mounts {
+		if m.Type != mount.TypeVolume {
+			continue
+		}
+		options := api.Clone(cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}))
+		hasOptions := options.DriverConfig != nil && len(options.DriverConfig.Options) > 0
+		switch name := names[m.Source]; {
+		case slices.Contains(arriving, name):
+			options.NoCopy = true
+		case slices.Contains(created, name) && !hasOptions:
+			options.DriverConfig = &mount.Driver{Name: "local", Options: map[string]string{api.PruneGuardOption: api.PruneGuardValue}}
+		default:
+			continue
+		}
+		c.Mounts[i].VolumeOptions = options
+	}
+	return a
+}

@@ -1,0 +1,142 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/docker/go-units"
+
+	"shoal/internal/api"
+	"shoal/task"
+	"shoal/task/volume/mirror"
+)
+
+// replicaData returns the directory with the data of a replica, in the form of a volume.
+func (v local) replicaData() local {
+	return local{task.Volume{Dir: filepath.Join(v.Dir, dataDir)}, v.name}
+}
+
+// replicaFacts describes a replica without reading its files.
+func (v local) replicaFacts() *api.ReplicaFacts {
+	r, _ := v.record()
+	emptied := r.HadData && !v.replicaData().hasData()
+	return &api.ReplicaFacts{Complete: mirror.LooksComplete(v.Dir) && !emptied, Data: r.Data, At: r.At}
+}
+
+// replicated records what a replica has after a commit.
+func (v local) replicated(r record) error {
+	r.HadData = v.replicaData().hasData()
+	_, err := v.editRecord(func(old *record) { *old = r })
+	return err
+}
+
+// wasComplete reports whether a replica has data that was complete at some time. Half of a first transfer is
+// not worth keeping.
+func (v local) wasComplete() bool {
+	_, recorded := v.record()
+	return (recorded || mirror.LooksComplete(v.Dir)) && exists(v.replicaData().Dir) && v.replicaData().hasData()
+}
+
+// clearReplica moves the data of a replica to the trash, and leaves the replica empty.
+func (a *Agent) clearReplica(ctx context.Context, replica local, v api.JobVolume, reason string) error {
+	data := replica.replicaData().Dir
+	if replica.wasComplete() {
+		_, _ = mirror.Open(replica.Dir) // finishes a commit that was interrupted, if that is possible
+		if err := a.toTrash(ctx, v, reason, data, func(to string) error { return moveDir(data, to) }); err != nil {
+			return err
+		}
+	}
+	if err := mirror.Release(replica.Dir); err != nil {
+		return err
+	}
+	return errors.Join(os.RemoveAll(data), replica.forgetRecord())
+}
+
+// dropCopy removes the replica of a volume, and what was restored for it.
+func (a *Agent) dropCopy(ctx context.Context, job api.VolumeJob) error {
+	v := job.Volumes[0]
+	replica, ok, err := a.find(ctx, copyPrefix+v.Name)
+	if err == nil && ok && !job.Purge {
+		if err = replica.mayGiveUp(v.Data); err == nil {
+			err = a.clearReplica(ctx, replica, v, "a volume replica that is no longer needed")
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(a.Engine.RemoveVolume(ctx, copyPrefix+v.Name), a.Engine.RemoveVolume(ctx, restorePrefix+v.Name))
+}
+
+// replicaFor returns the replica that may be overwritten with the data of an offer.
+func (a *Agent) replicaFor(ctx context.Context, o offer) (local, error) {
+	v := api.JobVolume{Name: o.Volume, Labels: o.Labels}
+	replica, err := a.createFor(ctx, copyPrefix, v.Name)
+	if err == nil {
+		err = replica.mayGiveUp(o.Data)
+	}
+	if err != nil {
+		return replica, err
+	}
+	r, _ := replica.record()
+	unrelated := !r.Data.IsZero() && !r.Data.Related(o.Data)
+	if !o.Data.IsZero() && (unrelated || r.Data.Line != o.Data.Line) && replica.wasComplete() {
+		if err := a.clearReplica(ctx, replica, v, "a volume replica from before the volume got other data"); err != nil {
+			return replica, err
+		}
+	}
+	if replica.Prunable && a.unused(ctx, replica.name) == nil {
+		return a.guardReplica(ctx, replica, v)
+	}
+	return replica, nil
+}
+
+// guardReplica protects a replica of release fffd74c from a prune. An engine cannot change the options of a
+// volume, so the volume is created again. The trash holds the data meanwhile, in case the daemon is killed.
+func (a *Agent) guardReplica(ctx context.Context, replica local, v api.JobVolume) (local, error) {
+	r, recorded := replica.record()
+	v.Labels = nil // the data must not expire at once
+	a.trashing.RLock()
+	defer a.trashing.RUnlock()
+	parked, err := a.fillTrash(ctx, v, "a volume replica whose upgrade was interrupted", replica.Dir, replica.takeData)
+	if err != nil {
+		return replica, err
+	}
+	_ = a.Engine.RemoveVolume(ctx, replica.name) // if a stopped container has it, it stays as it is
+	if replica, err = a.createFor(ctx, copyPrefix, v.Name); err != nil {
+		return replica, err
+	}
+	if err := errors.Join(moveDir(parked.Dir, replica.Dir), replica.forgetLeft()); err != nil || !recorded {
+		return replica, err
+	}
+	return replica, replica.replicated(r)
+}
+
+// A replica is not overwritten by a volume that has lost most of its bytes or files. Small volumes change by
+// such factors in ordinary use.
+const (
+	shrinkFactor = 4
+	shrinkBytes  = 8 << 20
+	shrinkFiles  = 100
+)
+
+// errShrunk is the kind of error for a transfer that needs a user's confirmation.
+var errShrunk = errors.New(api.ShrunkMarker)
+
+// checkShrinking returns an error if a transfer would replace a replica with far less data.
+func checkShrinking(o offer, replica *mirror.Replica) error {
+	now, next := replica.Sizes()
+	settings, _ := api.ReadVolumeSettings(o.Labels)
+	// A volume without replicas of its own is only copied along with another one, and may be a scratch directory.
+	emptied := now.Bytes > 0 && next.Bytes == 0 && settings.Copies > 1
+	fewerBytes := now.Bytes >= shrinkBytes && next.Bytes < now.Bytes/shrinkFactor
+	fewerFiles := now.Files >= shrinkFiles && next.Files < now.Files/shrinkFactor
+	if !o.Guarded || settings.MayShrink || !emptied && !fewerBytes && !fewerFiles {
+		return nil
+	}
+	return fmt.Errorf("%w from %s in %d files to %s in %d files, so the replica keeps the earlier data. "+
+		"If that is intended, run \"shoal volume confirm %s\"; otherwise \"shoal volume failover --force %[6]s\" goes back to the replica",
+		errShrunk, units.HumanSize(float64(now.Bytes)), now.Files, units.HumanSize(float64(next.Bytes)), next.Files, o.Volume)
+}

@@ -1,0 +1,143 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"shoal/internal/api"
+)
+
+// pair is the home of volume "a", and the node with its replica.
+type pair struct {
+	t             *testing.T
+	home, replica *Agent
+	from, to      *engine
+	volume        api.JobVolume
+}
+
+func newPair(t *testing.T) *pair {
+	p := &pair{t: t, volume: api.JobVolume{Name: "a", Labels: map[string]string{api.CopiesLabel: "2"}}}
+	p.home, p.from = newAgent(t)
+	p.replica, p.to = newAgent(t)
+	p.replica.Caller = func(*http.Request) (string, error) { return "home", nil }
+	p.replica.Permit = func(context.Context, api.CopyPermission) error { return nil }
+	server := httptest.NewUnstartedServer(http.HandlerFunc(p.replica.Receive))
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	p.home.Exchange = func(ctx context.Context, _, _, path string, body io.Reader) (io.ReadCloser, error) {
+		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+path, body)
+		response, err := server.Client().Do(request)
+		if err != nil {
+			return nil, err
+		}
+		return response.Body, nil
+	}
+	p.from.put("a", "rows")
+	p.identify(api.DataIdentity{}.Next(occasion))
+	return p
+}
+
+func (p *pair) identify(data api.DataIdentity) {
+	p.volume.Data = data
+	must(p.t, runOn(p.t, p.home, api.VolumeJob{Kind: api.JobIdentify}, p.volume))
+}
+
+func (p *pair) send() error {
+	return runOn(p.t, p.home, api.VolumeJob{Kind: api.JobSend, Guarded: true}, p.volume)
+}
+
+func (p *pair) replicaFacts() api.ReplicaFacts {
+	found, err := p.replica.Inspect(p.t.Context(), []string{"a"}, false)
+	must(p.t, err)
+	return *found.Volumes["a"].Replica
+}
+
+func (p *pair) replicaHas(name string) bool {
+	return exists(filepath.Join(p.to.data(copyPrefix+"a"), dataDir, name))
+}
+
+func TestReplicaRefusesShrunkData(t *testing.T) {
+	for name, c := range map[string]struct {
+		files, size int
+		refused     bool
+	}{
+		"most bytes are gone": {1, shrinkBytes, true},
+		"most files are gone": {shrinkFiles, 1, true},
+		"a small volume":      {10, 1000, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPair(t)
+			dir := filepath.Join(p.from.data("a"), "table")
+			must(t, os.Mkdir(dir, 0o755))
+			for i := range c.files {
+				must(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), make([]byte, c.size), 0o644))
+			}
+			must(t, p.send(), os.RemoveAll(dir))
+			err := p.send()
+			if !c.refused {
+				must(t, err)
+				return
+			}
+			if err == nil || !strings.Contains(err.Error(), api.ShrunkMarker) || !p.replicaHas("table/0") || !p.replicaFacts().Complete {
+				t.Fatalf("%v, %+v", err, p.replicaFacts())
+			}
+			p.identify(p.volume.Data.NextLine(occasion))
+			must(t, p.send())
+			trash := trashOf(t, p.replica)
+			if p.replicaHas("table") || len(trash) != 1 || !exists(filepath.Join(p.to.data(trash[0].Name), "table/0")) {
+				t.Errorf("after the confirmation, the trash has %+v", trash)
+			}
+		})
+	}
+}
+
+func TestReplicaOfVolumeThatMayShrink(t *testing.T) {
+	p := newPair(t)
+	p.volume.Labels[api.ShrinkLabel] = "true"
+	must(t, p.send(), os.Remove(filepath.Join(p.from.data("a"), "file")), p.send())
+	if p.replicaHas("file") || !p.replicaFacts().Complete {
+		t.Errorf("%+v", p.replicaFacts())
+	}
+}
+
+func TestReplicaKeepsNewerData(t *testing.T) {
+	p := newPair(t)
+	older := p.volume.Data
+	p.identify(older.Next(occasion))
+	must(t, p.send())
+	if r := p.replicaFacts(); r.Data.ID != p.volume.Data.ID || r.At.IsZero() {
+		t.Fatalf("%+v", r)
+	}
+	must(t, os.Remove(filepath.Join(p.from.dir, "a", recordFile)))
+	p.identify(older)
+	if err := p.send(); err == nil || !strings.Contains(err.Error(), "does not know yet") {
+		t.Errorf("a transfer of older data: %v", err)
+	}
+	if err := runOn(t, p.replica, api.VolumeJob{Kind: api.JobDropCopy}, p.volume); err == nil || !p.replicaHas("file") {
+		t.Errorf("a removal: %v", err)
+	}
+}
+
+// TestEarlierReplicaIsGuarded: a replica of release fffd74c is protected from a prune, and is not sent again.
+func TestEarlierReplicaIsGuarded(t *testing.T) {
+	p := newPair(t)
+	p.to.putCopy("a", "v1", "rows")
+	p.to.prunable[copyPrefix+"a"] = true
+	replica, err := p.replica.replicaFor(t.Context(), offer{Volume: "a", Data: p.volume.Data})
+	must(t, err)
+	if replica.Prunable || len(trashOf(t, p.replica)) > 0 {
+		t.Errorf("%+v, with the trash %+v", replica, trashOf(t, p.replica))
+	}
+	_, err = run(t, p.replica, api.VolumeJob{Kind: api.JobActivate, Version: "v1"}, "a")
+	if err != nil || p.to.text("a") != "rows" {
+		t.Errorf("the replica is not whole: %v", err)
+	}
+}
