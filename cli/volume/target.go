@@ -18,8 +18,20 @@ func targetFlags(more ...*flags.Flag) flags.Set {
 		flags.Text("ssh-host-key", "", `Public key of an SSH target, such as "ssh-ed25519 AAAA..."; otherwise the first one that it shows`),
 		flags.Text("s3-endpoint", "", "URL of an S3 server (default $AWS_ENDPOINT_URL, or that of AWS)"),
 		flags.Text("s3-region", "", "Region of an S3 bucket (default $AWS_REGION, or us-east-1)"),
+		flags.Var("s3-addressing", "", "style", `Where S3 URLs have the bucket: "path", "virtual" (in the host name) or "auto" (the default)`, parseAddressing),
 		flags.Var("s3-ca", "", "pem-file", "Root certificate of an S3 server with a private authority", command.ReadPEM),
 	)
+}
+
+// parseAddressing returns the empty value for "auto", which nodes of all releases accept.
+func parseAddressing(text string) (api.S3Addressing, error) {
+	switch style := api.S3Addressing(text); style {
+	case "auto":
+		return "", nil
+	case api.S3PathStyle, api.S3VirtualHosted:
+		return style, nil
+	}
+	return "", errors.New("must be auto, path or virtual")
 }
 
 func readKey(path string) (string, error) {
@@ -41,6 +53,7 @@ func readTarget(in command.Input, url string) (api.BackupTarget, error) {
 	}
 	t.S3Endpoint = cmp.Or(in.Text("s3-endpoint"), command.Env("AWS_ENDPOINT_URL_S3", command.Env("AWS_ENDPOINT_URL", "")))
 	t.S3Region = cmp.Or(in.Text("s3-region"), command.Env("AWS_REGION", command.Env("AWS_DEFAULT_REGION", "")))
+	t.S3Addressing = flags.Get[api.S3Addressing](in.Set, "s3-addressing")
 	t.S3AccessKey = command.Env("AWS_ACCESS_KEY_ID", "")
 	t.S3SecretKey = command.Env("AWS_SECRET_ACCESS_KEY", "")
 	t.S3Token = command.Env("AWS_SESSION_TOKEN", "")

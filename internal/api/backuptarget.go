@@ -13,6 +13,29 @@ type BackupTarget struct {
 	S3SecretKey  string `json:",omitempty"`
 	S3Token      string `json:",omitempty"`
 	Certificates string `json:",omitempty"` // PEM: the roots of an endpoint with a private authority
+	// S3Addressing is empty if the endpoint decides. Any other value needs FeatureDataSafety.
+	S3Addressing S3Addressing `json:",omitempty"`
+}
+
+// S3Addressing says where the URLs of requests have the name of the bucket.
+type S3Addressing string
+
+// The styles of addressing a bucket.
+const (
+	S3PathStyle     S3Addressing = "path"    // https://endpoint/bucket/key
+	S3VirtualHosted S3Addressing = "virtual" // https://bucket.endpoint/key
+)
+
+// ScheduleWarnings returns what a user must know who schedules backups to the target.
+func (t BackupTarget) ScheduleWarnings() []string {
+	if t.S3Token == "" {
+		return nil
+	}
+	return []string{
+		"the schedule uses temporary credentials (AWS_SESSION_TOKEN), which shoal cannot renew: " +
+			"its backups will fail once they expire, at AWS after 36 hours at most. " +
+			"Run the command again with the TARGET and an access key that does not expire, and without AWS_SESSION_TOKEN",
+	}
 }
 
 // HasPassword reports whether the URL of a target has one before its host.

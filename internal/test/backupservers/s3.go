@@ -10,6 +10,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,8 +50,11 @@ func S3(t testing.TB, address string) target.Config {
 
 // signed refuses requests whose signature does not match the request as it arrived.
 func signed(next http.Handler) http.Handler {
-	signer := sigv4.New(func(o *v4.SignerOptions) { o.DisableDoublePathEscape = true })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		signer := sigv4.New(func(o *v4.SignerOptions) {
+			o.DisableDoublePathEscape = true
+			o.HeaderRules = signedHeadersOf(r)
+		})
 		at, timeErr := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
 		sum, sumErr := hex.DecodeString(r.Header.Get("X-Amz-Content-Sha256"))
 		want := r.Clone(r.Context())
@@ -58,12 +63,30 @@ func signed(next http.Handler) http.Handler {
 			Credentials: credentials.Credentials{AccessKeyID: accessKey, SecretAccessKey: secretKey},
 		})
 		if cmp.Or(timeErr, sumErr, err) != nil || want.Header.Get("Authorization") != r.Header.Get("Authorization") {
-			w.WriteHeader(http.StatusForbidden)
-			fmt.Fprint(w, "<Error><Code>SignatureDoesNotMatch</Code></Error>")
+			refuse(w, http.StatusForbidden, "SignatureDoesNotMatch")
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// signedHeaders lists the headers that a client has chosen to sign.
+type signedHeaders []string
+
+func signedHeadersOf(r *http.Request) signedHeaders {
+	_, rest, _ := strings.Cut(r.Header.Get("Authorization"), "SignedHeaders=")
+	names, _, _ := strings.Cut(rest, ",")
+	return strings.Split(names, ";")
+}
+
+// IsSigned also covers the headers that every client must sign.
+func (h signedHeaders) IsSigned(name string) bool {
+	return name == "host" || strings.HasPrefix(name, "x-amz-") || slices.Contains(h, name)
+}
+
+func refuse(w http.ResponseWriter, status int, code string) {
+	w.WriteHeader(status)
+	fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
 }
 
 func startVersity(t testing.TB, program, address string) {

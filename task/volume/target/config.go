@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"path"
 	"strings"
+
+	"shoal/internal/api"
 )
 
 // Config says where a target is, and how to log in. It is the only source of credentials: the
@@ -20,8 +22,9 @@ type Config struct {
 	SSHKey     []byte // private key in PEM form, without a passphrase
 	SSHHostKey string // in the form of authorized_keys; if empty, the first key is accepted
 
-	S3Endpoint     string // such as https://s3.example.com:9000; if empty, that of AWS in S3Region
-	S3Region       string // if empty, us-east-1
+	S3Endpoint     string           // such as https://s3.example.com:9000; if empty, that of AWS in S3Region
+	S3Region       string           // if empty, us-east-1
+	S3Addressing   api.S3Addressing // if empty, it depends on the endpoint
 	S3AccessKey    string
 	S3SecretKey    string
 	S3SessionToken string

@@ -36,12 +36,14 @@ func TestValidate(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "a")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "b")
 	for want, c := range map[string]Config{
-		"no credentials":   {URL: "s3://b"},
-		"invalid endpoint": {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Endpoint: "https://a:hunter2@host"},
-		"invalid region":   {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Region: "host/"},
-		"no certificate":   {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", CA: []byte("x")},
-		"no SSH key":       {URL: "u@host:b"},
-		"no private key":   {URL: "u@host:b", SSHKey: []byte("hunter2")},
+		"no credentials":       {URL: "s3://b"},
+		"invalid endpoint":     {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Endpoint: "https://a:hunter2@host"},
+		"invalid region":       {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Region: "host/"},
+		"no certificate":       {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", CA: []byte("x")},
+		`addressing "dns"`:     {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Addressing: "dns"},
+		"::1 is an IP address": {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Endpoint: "[::1]:9000", S3Addressing: "virtual"},
+		"no SSH key":           {URL: "u@host:b"},
+		"no private key":       {URL: "u@host:b", SSHKey: []byte("hunter2")},
 	} {
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("want %q: %v", want, err)
@@ -54,6 +56,13 @@ func TestBucketURL(t *testing.T) {
 		"https://b.s3.us-east-1.amazonaws.com":   {URL: "s3://b"},
 		"https://s3.eu-west-1.amazonaws.com/b.c": {URL: "s3://b.c", S3Region: "eu-west-1"},
 		"https://host:9000/b":                    {URL: "s3://b", S3Endpoint: "host:9000"},
+
+		"https://b.oss-cn-shanghai.aliyuncs.com":    {URL: "s3://b", S3Endpoint: "oss-cn-shanghai.aliyuncs.com"},
+		"https://b.cos.ap-beijing.myqcloud.com:443": {URL: "s3://b", S3Endpoint: "https://cos.ap-beijing.myqcloud.com:443/"},
+		"https://notaliyuncs.com/b":                 {URL: "s3://b", S3Endpoint: "notaliyuncs.com"},
+		"https://oss-cn-shanghai.aliyuncs.com/b":    {URL: "s3://b", S3Endpoint: "oss-cn-shanghai.aliyuncs.com", S3Addressing: "path"},
+		"https://s3.us-east-1.amazonaws.com/b":      {URL: "s3://b", S3Addressing: "path"},
+		"http://b.host:9000":                        {URL: "s3://b", S3Endpoint: "http://host:9000", S3Addressing: "virtual"},
 	} {
 		c.S3AccessKey, c.S3SecretKey = "a", "b"
 		if b, err := c.backend(stallTimeout); err != nil || b.(*s3).bucket.String() != want {

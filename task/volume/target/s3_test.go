@@ -21,6 +21,13 @@ func TestS3Failures(t *testing.T) {
 		{503, "<Error><Code>SlowDown</Code></Error>", "SlowDown", 4},
 		{403, "<Error><Code>AccessDenied</Code></Error>", "AccessDenied", 1},
 		{400, "<Error><Region>eu-west-1</Region></Error>", `in region "eu-west-1"`, 1},
+		{400, "<Error><Code>BadDigest</Code></Error>", "BadDigest", 4},
+		{400, "<Error><Code>ExpiredToken</Code></Error>", "have expired: run the command again with the TARGET and new credentials", 1},
+		{400, "<Error><Code>InvalidToken</Code></Error>", "session token is invalid or has expired", 1},
+		{403, "<Error><Code>InvalidAccessKeyId</Code></Error>", "wrong or have expired", 1},
+		{403, "<Error><Code>PathStyleDomainForbidden</Code></Error>", "--s3-addressing virtual", 1},
+		{409, "<Error><Code>ObjectLockedByBucketPolicy</Code></Error>", "a retention rule of the bucket", 1},
+		{403, "<Error><Code>InvalidObjectState</Code></Error>", "archive storage class", 1},
 		{307, "", "307 Temporary Redirect", 1},
 		{200, "<html>Welcome</html>", "does not answer like S3", 1},
 	} {

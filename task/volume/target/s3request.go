@@ -4,14 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/xml"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"net/http"
 	"net/url"
@@ -30,6 +30,7 @@ type s3 struct {
 	region      string
 	credentials credentials.Credentials
 	transport   *http.Transport // no http.Client: redirects would lead to hosts that the user did not name
+	proxyHost   string          // empty without a proxy
 }
 
 func newS3(c Config, at Location, dialer stallDialer) (*s3, error) {
@@ -45,18 +46,12 @@ func newS3(c Config, at Location, dialer stallDialer) (*s3, error) {
 	if escape(s.region) != s.region || strings.Contains(s.region, "/") {
 		return nil, fmt.Errorf("invalid region %q: use a name such as eu-central-1", s.region)
 	}
-	endpoint := cmp.Or(c.S3Endpoint, "s3."+s.region+".amazonaws.com")
-	if !strings.Contains(endpoint, "://") {
-		endpoint = "https://" + endpoint
+	var err error
+	if s.bucket, err = bucketURL(c, at.Host, s.region); err != nil {
+		return nil, err
 	}
-	u, err := url.Parse(endpoint)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || strings.TrimSuffix(endpoint, "/") != u.Scheme+"://"+u.Host {
-		return nil, errors.New("invalid endpoint: use https://host or https://host:port, without credentials or a path")
-	}
-	s.bucket = url.URL{Scheme: u.Scheme, Host: u.Host, Path: "/" + at.Host}
-	// AWS prefers the bucket in the host's name, but its certificate does not cover names with dots.
-	if c.S3Endpoint == "" && !strings.Contains(at.Host, ".") {
-		s.bucket.Host, s.bucket.Path = at.Host+"."+u.Host, ""
+	if err := s.useProxy(); err != nil {
+		return nil, err
 	}
 	if len(c.CA) > 0 {
 		s.transport.TLSClientConfig.RootCAs = x509.NewCertPool()
@@ -88,65 +83,59 @@ func (s *s3) do(ctx context.Context, method, key string, query url.Values, heade
 	if len(body) > 0 {
 		req.Body, req.ContentLength = io.NopCloser(limited{ctx, bytes.NewReader(body)}), int64(len(body))
 	}
-	sum := sha256.Sum256(body) // signed, so that the server refuses a body that was damaged on its way
-	signer := sigv4.New(func(o *v4.SignerOptions) { o.DisableDoublePathEscape, o.AddPayloadHashHeader = true, true })
-	err = signer.SignRequest(&sigv4.SignRequestInput{Request: req, PayloadHash: sum[:], Credentials: s.credentials, Service: "s3", Region: s.region})
-	if err != nil {
+	if method == http.MethodPut {
+		// Buckets with Object Lock refuse uploads without a checksum, even empty ones. More providers
+		// know Content-MD5 than the newer x-amz-checksum headers.
+		digest := md5.Sum(body)
+		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(digest[:]))
+	}
+	if err := s.sign(req, body); err != nil {
 		return nil, err
 	}
+	resp, err := s.send(req)
+	if err != nil {
+		return nil, s.nameProxy(err)
+	}
+	return resp, nil
+}
+
+func (s *s3) sign(req *http.Request, body []byte) error {
+	sum := sha256.Sum256(body) // signed, so that the server refuses a body that was damaged on its way
+	signer := sigv4.New(func(o *v4.SignerOptions) {
+		o.DisableDoublePathEscape = true
+		o.AddPayloadHashHeader = true
+		o.HeaderRules = signedHeaders{}
+	})
+	return signer.SignRequest(&sigv4.SignRequestInput{Request: req, PayloadHash: sum[:], Credentials: s.credentials, Service: "s3", Region: s.region})
+}
+
+// signedHeaders adds Content-MD5 to the headers that the signer covers by default.
+type signedHeaders struct{}
+
+func (signedHeaders) IsSigned(name string) bool {
+	return name == "host" || name == "content-md5" || strings.HasPrefix(name, "x-amz-")
+}
+
+// send makes one attempt at a request, and marks the errors after which another may succeed.
+func (s *s3) send(req *http.Request) (*http.Response, error) {
 	resp, err := s.transport.RoundTrip(req)
 	switch {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return nil, fmt.Errorf("%w: check the endpoint, or give its CA", err)
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return nil, fmt.Errorf("%s does not speak TLS: check the port, or use http://", u.Host)
+		return nil, fmt.Errorf("%s does not speak TLS: check the port, or use http://", req.URL.Host)
+	case errors.Is(err, errProxyRefuses):
+		return nil, err
 	case err != nil:
 		return nil, transient{err}
 	case resp.StatusCode/100 == 2:
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	e := &s3Error{status: resp.StatusCode, Region: resp.Header.Get("X-Amz-Bucket-Region")}
-	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(e) // without a body, the status remains
-	if e.Region == s.region {
-		e.Region = ""
-	}
-	switch e.status {
-	case 408, 429, 500, 502, 503, 504:
-		return nil, transient{e}
-	}
-	if e.Code == "RequestTimeout" {
-		return nil, transient{e}
-	}
-	return nil, e
+	return nil, s.failure(resp)
 }
 
 // escape encodes a path as signatures require, which is stricter than net/url.
 func escape(path string) string {
 	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(path))
-}
-
-// s3Error is a response that reports a failure.
-type s3Error struct {
-	status        int
-	Code, Message string
-	Region        string // of the bucket, if it is another than the configured one
-}
-
-func (e *s3Error) Is(err error) bool { return err == fs.ErrNotExist && e.Code == "NoSuchKey" }
-
-func (e *s3Error) Error() string {
-	switch {
-	case e.Region != "":
-		return fmt.Sprintf("the bucket is in region %.40q: give that region", e.Region)
-	case e.Code == "NoSuchBucket":
-		return "the bucket does not exist: create it"
-	case e.Code == "InvalidAccessKeyId", e.Code == "SignatureDoesNotMatch":
-		return "the server refuses the credentials (" + e.Code + "): check the access key and the secret key"
-	case e.Code == "RequestTimeTooSkewed":
-		return "the server refuses this node's time: set the clock"
-	case e.Code == "":
-		return fmt.Sprintf("the server answers %d %s", e.status, http.StatusText(e.status))
-	}
-	return fmt.Sprintf("the server answers %.40q: %.200q", e.Code, e.Message)
 }

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	attempts     = 4
-	firstBackoff = 500 * time.Millisecond // then 2 s and 8 s
 	// callTimeout ends a call to a server that keeps the connection alive but never answers.
 	callTimeout = 30 * time.Minute
 	// cancelTimeout is how long a canceled call may take to clean up.
 	cancelTimeout = 2 * time.Second
+	// verbOpen names the first call to a target.
+	verbOpen = "open"
 )
 
 // Object is an entry of a folder.
@@ -36,31 +36,26 @@ type backend interface {
 	close() error
 }
 
-// transient marks an error after which another attempt may succeed.
-type transient struct{ error }
-
-func (t transient) Unwrap() error { return t.error }
-
 // Target is an open target. It is safe for concurrent use. Names are relative paths with slashes.
 type Target struct {
 	url     string
 	backend backend
-	backoff time.Duration
+	retries retryPolicy
 }
 
 // Open connects to a target, and checks that its directory or bucket exists. It creates neither,
 // so that a mistyped path or a missing mount does not fill another disk.
 func Open(ctx context.Context, c Config) (*Target, error) {
-	return open(ctx, c, stallTimeout, firstBackoff)
+	return open(ctx, c, stallTimeout, defaultRetries())
 }
 
-func open(ctx context.Context, c Config, dialer stallDialer, backoff time.Duration) (*Target, error) {
+func open(ctx context.Context, c Config, dialer stallDialer, retries retryPolicy) (*Target, error) {
 	b, err := c.backend(dialer)
 	if err != nil {
 		return nil, err
 	}
-	t := &Target{url: c.URL, backend: b, backoff: backoff}
-	if _, err := call(ctx, t, "open", ".", 0, func(ctx context.Context) (any, error) { return nil, b.open(ctx) }); err != nil {
+	t := &Target{url: c.URL, backend: b, retries: retries}
+	if _, err := call(ctx, t, verbOpen, ".", 0, func(ctx context.Context) (any, error) { return nil, b.open(ctx) }); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	return t, nil
@@ -121,15 +116,21 @@ func call[T any](ctx context.Context, t *Target, verb, name string, size int64, 
 	timeout := callTimeout + limitedTime(ctx, size)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %s", timeout))
 	defer cancel()
-	for n, backoff := 1, t.backoff; ctx.Err() == nil; n, backoff = n+1, backoff*4 {
+	var firstFailure time.Time
+	for n := 1; ctx.Err() == nil; n++ {
 		if result, err = attempt(ctx, op); err == nil {
 			return result, nil
 		}
-		if n == attempts || !errors.As(err, new(transient)) {
+		if n == 1 {
+			firstFailure = time.Now()
+		}
+		var delay time.Duration
+		delay, err = t.retries.next(failures{count: n, last: err, elapsed: time.Since(firstFailure), opening: verb == verbOpen})
+		if err != nil {
 			break
 		}
 		select {
-		case <-time.After(backoff):
+		case <-time.After(delay):
 		case <-ctx.Done():
 		}
 	}
