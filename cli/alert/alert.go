@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -25,11 +26,12 @@ func Commands() []command.Spec {
 		flags.Text("secret-file", "", `File with the token, the password, or the key that signs a webhook; "-" for stdin`),
 		flags.List("to", "", "Email address, or ID of the Matrix room"),
 		flags.Text("from", "", "Email address of the sender (default the user in the URL)"),
+		flags.Span("every", "Time between two pings of a heartbeat (default 1m)"),
 		flags.Bool("no-test", "", "Add it even if it accepts no test message now"),
 	}
 	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
-		{Name: "add", Args: "slack|matrix|ntfy|email|webhook URL", Usage: "Send a message when something goes wrong, and when that is over", Flags: add, Arity: command.Two, Run: runAdd},
+		{Name: "add", Args: "slack|discord|teams|matrix|ntfy|email|webhook|heartbeat URL", Usage: "Add a receiver of alerts, or an outside monitor that gets a heartbeat", Flags: add, Arity: command.Two, Run: runAdd},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List receivers", Flags: list, Arity: command.None, Run: runList},
 		{Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to some receivers, or to all", Arity: command.AnyNumber, Run: runTest},
 		{Name: "rm", Aliases: []string{"remove"}, Args: "RECEIVER [RECEIVER...]", Usage: "Remove one or more receivers", Arity: command.AtLeastOne, Run: runRemove},
@@ -41,6 +43,14 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 		Type: api.ReceiverType(strings.ToLower(in.Args[0])), URL: strings.TrimSpace(in.Args[1]),
 		Name: in.Text("name"), Title: in.Text("title"), To: in.List("to"), From: in.Text("from"),
 	}}
+	r.Every = flags.Get[time.Duration](in.Set, "every")
+	switch {
+	case !in.Changed("every"):
+	case r.Type != api.ReceiverHeartbeat: // an older manager would ignore the flag
+		return fmt.Errorf("--every %s: only a receiver of type heartbeat has an interval", r.Every)
+	case r.Every == 0:
+		return errors.New(`--every 0: must be an interval such as 1m; "shoal notify rm" stops a heartbeat`)
+	}
 	if path := in.Text("secret-file"); in.Changed("secret-file") {
 		read := command.ReadText
 		if path == "-" {
@@ -68,12 +78,16 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	t := format.Table{
-		Headers: map[string]string{"Name": "NAME", "Type": "TYPE", "Host": "HOST", "To": "TO", "Open": "OPEN ALERTS", "Sent": "LAST MESSAGE", "Error": "ERROR"},
+		Headers: map[string]string{"Name": "NAME", "Type": "TYPE", "Host": "HOST", "To": "TO", "Open": "OPEN ALERTS", "Sent": "LAST MESSAGE", "Error": "ERROR", "Every": "EVERY"},
 		Default: "{{.Name}}\t{{.Type}}\t{{.Host}}\t{{.Open}}\t{{.Sent}}\t{{.Error}}",
 	}
 	for _, r := range all {
-		row := format.Row{"Name": r.Name, "Type": string(r.Type), "Host": r.Host, "To": strings.Join(r.To, ","), "Open": r.Open, "Sent": format.Ago(r.SentAt), "Error": ""}
-		if r.Problem != "" {
+		row := format.Row{"Name": r.Name, "Type": string(r.Type), "Host": r.Host, "To": strings.Join(r.To, ","), "Open": r.Open, "Sent": format.Ago(r.SentAt), "Error": r.Problem}
+		row["Every"] = ""
+		if r.Every > 0 {
+			row["Every"] = r.Every.String()
+		}
+		if r.Problem != "" && r.Waiting > 0 {
 			row["Error"] = fmt.Sprintf("%d waiting: %s", r.Waiting, r.Problem)
 		}
 		t.Rows = append(t.Rows, row)

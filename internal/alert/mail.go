@@ -14,6 +14,7 @@ import (
 	"net/smtp"
 	"net/textproto"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ import (
 
 // sendMail submits a message: with smtps:// over TLS, and with smtp:// after STARTTLS if the server has that.
 func sendMail(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertMessage) error {
-	port, secure := cmp.Or(to.Port(), "587"), &tls.Config{ServerName: to.Hostname()}
+	port := cmp.Or(to.Port(), "587")
 	if to.Scheme == "smtps" {
 		port = cmp.Or(to.Port(), "465")
 	}
@@ -32,6 +33,10 @@ func sendMail(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertM
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	// The Postfix of Debian and Ubuntu offers a self-signed certificate. A connection within this host
+	// cannot be intercepted, and would be used without TLS too.
+	local := isLocalServer(to.Hostname(), conn.RemoteAddr())
+	secure := &tls.Config{ServerName: to.Hostname(), InsecureSkipVerify: local}
 	wire := conn
 	if to.Scheme == "smtps" {
 		wire = tls.Client(conn, secure)
@@ -54,26 +59,47 @@ func sendMail(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertM
 		}
 	}
 	if user := to.User.Username(); user != "" {
-		_, mechanisms := c.Extension("AUTH")
-		if err := c.Auth(&login{user: user, password: r.Secret, plain: strings.Contains(mechanisms, "PLAIN")}); err != nil {
-			return fmt.Errorf("log in as %s: %w", user, err)
+		if err := logIn(c, user, r.Secret, local); err != nil {
+			return err
 		}
 	}
 	return submit(c, from, r, m, domain)
 }
 
+// submit sends a message to the recipients that are not in its Done. If the server refuses some of them,
+// the others get the message, and the error is a refusedRecipients.
 func submit(c *smtp.Client, from *mail.Address, r api.ReceiverSpec, m api.AlertMessage, domain string) error {
+	letter, err := compose(from, r, m, domain)
+	if err != nil {
+		return err
+	}
 	if err := c.Mail(from.Address); err != nil {
 		return fmt.Errorf("from %s: %w", from.Address, err)
 	}
+	recipients := slices.DeleteFunc(mailboxes(r.To), func(to string) bool { return slices.Contains(m.Done, to) })
+	refused, err := nameRecipients(c, recipients)
+	if err != nil {
+		return err
+	}
+	if len(refused) < len(recipients) {
+		if err := sendData(c, letter); err != nil {
+			return err
+		}
+	}
+	_ = c.Quit() // the result is already known
+	if len(refused) > 0 {
+		return refused
+	}
+	return nil
+}
+
+// compose returns the email for a message. It is the same in each attempt, and names all recipients.
+func compose(from *mail.Address, r api.ReceiverSpec, m api.AlertMessage, domain string) ([]byte, error) {
 	var recipients []string
 	for _, text := range r.To {
 		to, err := mail.ParseAddress(text)
-		if err == nil {
-			err = c.Rcpt(to.Address)
-		}
 		if err != nil {
-			return fmt.Errorf("to %s: %w", text, err)
+			return nil, fmt.Errorf("to %s: %w", text, err)
 		}
 		recipients = append(recipients, to.String())
 	}
@@ -85,46 +111,20 @@ func submit(c *smtp.Client, from *mail.Address, r api.ReceiverSpec, m api.AlertM
 	body := quotedprintable.NewWriter(&letter)
 	_, _ = body.Write([]byte(text + "\n")) // into memory
 	_ = body.Close()
+	return letter.Bytes(), nil
+}
+
+func sendData(c *smtp.Client, letter []byte) error {
 	w, err := c.Data()
 	if err != nil {
 		return err
 	}
-	if _, err := letter.WriteTo(w); err != nil {
+	if _, err := w.Write(letter); err != nil {
 		return err
 	}
-	if err := w.Close(); err != nil {
-		if answer := new(textproto.Error); errors.As(err, &answer) && answer.Code >= 500 {
-			return contentError{err}
-		}
-		return err
+	err = w.Close()
+	if reply, ok := errors.AsType[*textproto.Error](err); ok && isPermanentReply(reply) {
+		return contentError{err}
 	}
-	_ = c.Quit() // the server has the message
-	return nil
-}
-
-// login is the mechanism PLAIN, or LOGIN for servers without it, such as Microsoft's.
-type login struct {
-	user, password string
-	plain          bool
-	asked          int
-}
-
-func (l *login) Start(server *smtp.ServerInfo) (string, []byte, error) {
-	if ip := net.ParseIP(server.Name); !server.TLS && server.Name != "localhost" && !ip.IsLoopback() {
-		return "", nil, errors.New("the server has no TLS, so the password is not sent; try smtps://")
-	}
-	if l.plain {
-		return "PLAIN", []byte("\x00" + l.user + "\x00" + l.password), nil
-	}
-	return "LOGIN", nil, nil
-}
-
-func (l *login) Next(_ []byte, more bool) ([]byte, error) {
-	if !more {
-		return nil, nil
-	}
-	if l.asked++; l.plain || l.asked > 2 {
-		return nil, errors.New("the server asks for more than a name and a password")
-	}
-	return []byte([]string{l.user, l.password}[l.asked-1]), nil
+	return err
 }

@@ -28,7 +28,7 @@ const (
 func Add(ctx context.Context, c *control.Control, r api.ReceiverRequest) (api.ReceiverSummary, error) {
 	spec := r.ReceiverSpec
 	spec.Name = cmp.Or(spec.Name, string(spec.Type))
-	if err := cmp.Or(validate(&spec), mayAdd(c.View(), spec.Name)); err != nil {
+	if err := cmp.Or(validate(&spec), mayAdd(c.View(), spec)); err != nil {
 		return api.ReceiverSummary{}, err
 	}
 	if !r.NoTest {
@@ -38,19 +38,22 @@ func Add(ctx context.Context, c *control.Control, r api.ReceiverRequest) (api.Re
 	}
 	added := &api.Receiver{Meta: api.Meta{ID: api.NewID()}, ReceiverSpec: spec}
 	return summary(added), c.Update(ctx, func(tx *store.Tx) error {
-		if err := mayAdd(&tx.View, spec.Name); err != nil {
+		if err := mayAdd(&tx.View, spec); err != nil {
 			return err
 		}
 		return tx.Put(api.Clone(added))
 	})
 }
 
-func mayAdd(v *store.View, name string) error {
-	if _, taken := v.Receivers.One(store.ByName, name); taken {
-		return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("receiver %s exists already: give this one another --name, or remove that first", name))
+func mayAdd(v *store.View, r api.ReceiverSpec) error {
+	if _, taken := v.Receivers.One(store.ByName, r.Name); taken {
+		return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("receiver %s exists already: give this one another --name, or remove that first", r.Name))
 	}
 	if n := control.Without(v, api.FeatureAlerts); n != nil {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("node %s runs an older version of shoal, which sends no alerts: upgrade it first, or remove it if it is gone: shoal node rm %[1]s", control.NodeName(v, n.ID)))
+	}
+	if err := control.ReceiverKnown(v, r.Type); err != nil {
+		return err
 	}
 	if v.Receivers.Len() >= maxReceivers {
 		return control.Invalid("a swarm can have %d receivers: remove one first", maxReceivers)
@@ -60,7 +63,10 @@ func mayAdd(v *store.View, name string) error {
 
 // validate checks a receiver, and completes it. No error quotes its URL.
 func validate(r *api.ReceiverSpec) error {
-	types := []api.ReceiverType{api.ReceiverSlack, api.ReceiverMatrix, api.ReceiverNtfy, api.ReceiverEmail, api.ReceiverWebhook}
+	types := []api.ReceiverType{
+		api.ReceiverSlack, api.ReceiverDiscord, api.ReceiverTeams, api.ReceiverMatrix, api.ReceiverNtfy,
+		api.ReceiverEmail, api.ReceiverWebhook, api.ReceiverHeartbeat,
+	}
 	schemes := []string{"https", "http"}
 	if r.Type == api.ReceiverEmail {
 		schemes = []string{"smtp", "smtps"}
@@ -81,12 +87,18 @@ func validate(r *api.ReceiverSpec) error {
 		return control.Invalid("the URL of a receiver of type %s must be %s://HOST... or %s://HOST...", r.Type, schemes[0], schemes[1])
 	case strings.ContainsAny(r.Secret, "\r\n"):
 		return control.Invalid("the secret has several lines: is it the right file?")
+	case r.Every != 0 && r.Type != api.ReceiverHeartbeat:
+		return control.Invalid("--every %s: only a receiver of type heartbeat has an interval", r.Every)
 	case r.Type == api.ReceiverEmail:
 		return validateMail(r, to)
 	case r.From != "" || len(r.To) > 0 && r.Type != api.ReceiverMatrix:
 		return control.Invalid("--from is for email, and --to for email and Matrix: the URL says where messages of type %s go", r.Type)
 	case r.Type == api.ReceiverSlack && r.Secret != "":
 		return control.Invalid("a webhook of Slack takes no secret: its URL is one")
+	case (r.Type == api.ReceiverDiscord || r.Type == api.ReceiverTeams) && r.Secret != "":
+		return control.Invalid("--secret-file: a receiver of type %s takes no secret, because its URL contains the token", r.Type)
+	case r.Type == api.ReceiverHeartbeat:
+		return validateHeartbeat(r)
 	case r.Type == api.ReceiverNtfy && strings.Trim(to.Path, "/") == "":
 		return control.Invalid("the URL lacks the topic, as in https://ntfy.sh/TOPIC")
 	case r.Type != api.ReceiverMatrix:
@@ -94,6 +106,17 @@ func validate(r *api.ReceiverSpec) error {
 		return control.Invalid("--to: Matrix needs the ID of one room, such as '!abc:example.org', which its settings show; an address with # is none")
 	case r.Secret == "":
 		return control.Invalid("Matrix needs the access token of a user in that room: give it with --secret-file")
+	}
+	return nil
+}
+
+func validateHeartbeat(r *api.ReceiverSpec) error {
+	r.Every = cmp.Or(r.Every, defaultHeartbeat)
+	switch {
+	case r.Every < minHeartbeat || r.Every > maxHeartbeat:
+		return control.Invalid("--every %s: must be between 15s and 24h", r.Every)
+	case r.Title != "":
+		return control.Invalid("--title %q: a heartbeat has no text; name the check at the monitor instead", r.Title)
 	}
 	return nil
 }
@@ -143,7 +166,24 @@ func Test(ctx context.Context, c *control.Control, name string) error {
 	if err != nil {
 		return err
 	}
-	return test(ctx, c, r.ReceiverSpec)
+	if err := test(ctx, c, r.ReceiverSpec); err != nil {
+		return err
+	}
+	return forgetRefusals(ctx, c, r.ID)
+}
+
+// forgetRefusals ends the warning about refused recipients after they have accepted a test message.
+// Otherwise it would stay until the next alert. It is no change by the user, so it is not audited.
+func forgetRefusals(ctx context.Context, c *control.Control, id string) error {
+	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		r, ok := tx.Receivers.Get(id)
+		if !ok || len(r.Refused) == 0 {
+			return nil
+		}
+		next := api.Clone(r)
+		next.Refused = nil
+		return tx.Put(next)
+	})
 }
 
 // Remove removes a receiver, with the messages that wait for it.
@@ -172,6 +212,11 @@ func In(v *store.View) []api.ReceiverSummary {
 
 func summary(r *api.Receiver) api.ReceiverSummary {
 	s := api.ReceiverSummary{Name: r.Name, Type: r.Type, To: r.To, Open: len(r.Open), Waiting: len(r.Queue), SentAt: r.SentAt, Problem: r.Problem}
+	s.Every = r.Every
+	if s.Problem == "" && len(r.Refused) > 0 {
+		s.Problem = describeRefused(r.Refused)
+		s.Partial = len(r.Refused) < len(recipientsOf(r.ReceiverSpec))
+	}
 	if to, err := url.Parse(r.URL); err == nil {
 		s.Host = to.Host
 	}

@@ -5,20 +5,18 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"mime"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
 	"shoal/internal/api"
-	"shoal/internal/visible"
 )
 
 const (
@@ -36,15 +34,22 @@ func send(ctx context.Context, r api.ReceiverSpec, m api.AlertMessage) error {
 	if err != nil {
 		return errors.New("its URL cannot be read")
 	}
-	if r.Type == api.ReceiverEmail {
+	switch r.Type {
+	case api.ReceiverEmail:
 		err = sendMail(ctx, r, to, m)
-	} else {
+	case api.ReceiverHeartbeat:
+		err = ping(ctx, r, to)
+	default:
 		err = post(ctx, r, to, m)
 	}
 	var withURL *url.Error
 	switch {
+	case errors.As(err, new(refusedRecipients)): // the others have the message, even if the time is up
 	case err != nil && ctx.Err() != nil:
 		err = fmt.Errorf("no answer within %s", sendTimeout)
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		untrusted, _ := errors.AsType[*tls.CertificateVerificationError](err)
+		err = fmt.Errorf("%w: use the host name in the server's certificate, and add a private CA to the trusted certificates of all managers", untrusted)
 	case errors.As(err, &withURL):
 		err = withURL.Err
 	}
@@ -70,8 +75,14 @@ func request(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertMe
 		// The server ignores a transaction that it has seen. With m.mentions, no word of the text mentions anybody.
 		method, to = http.MethodPut, to.JoinPath("_matrix/client/v3/rooms", url.PathEscape(r.To[0]), "send/m.room.message", m.ID)
 		body, err = json.Marshal(map[string]any{"msgtype": "m.text", "body": subject + "\n" + text, "m.mentions": struct{}{}})
+	case api.ReceiverDiscord:
+		to = discordURL(to)
+		body, err = discordBody(r.Title, m)
+	case api.ReceiverTeams:
+		body, err = teamsBody(r.Title, m)
 	case api.ReceiverNtfy:
-		body = []byte(strings.ToValidUTF8(text[:min(len(text), maxNtfy-1)], ""))
+		subject, text = wordingWithin(r.Title, m, func(_, text string) bool { return len(text) < maxNtfy })
+		body = []byte(text)
 		header.Set("Content-Type", "text/plain; charset=utf-8")
 		header.Set("Title", mime.BEncoding.Encode("UTF-8", subject))
 		if len(m.Firing) > 0 {
@@ -108,34 +119,10 @@ func post(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertMessa
 	if err != nil {
 		return err
 	}
-	// After a redirect, the request would be a GET that succeeds, and delivers nothing.
-	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	answer, err := client.Do(req)
+	answer, err := exchange(req)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode < http.StatusMultipleChoices {
-		return nil
-	}
-	if answer.StatusCode < http.StatusBadRequest {
-		return fmt.Errorf("%s: use the URL that it leads to", answer.Status)
-	}
-	err = refusal(answer, to)
-	if slices.Contains([]int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}, answer.StatusCode) {
-		return contentError{err}
-	}
-	return err
-}
-
-// contentError says that a receiver may accept another message, but never this one.
-type contentError struct{ error }
-
-func refusal(answer *http.Response, to *url.URL) error {
-	said, _ := io.ReadAll(io.LimitReader(answer.Body, maxReason))
-	text := strings.Join(strings.Fields(strings.ToValidUTF8(string(said), "")), " ")
-	if text == "" || strings.HasPrefix(text, "<") || len(to.Path) > 1 && strings.Contains(text, to.Path) { // a page, or the URL again
-		return errors.New(answer.Status)
-	}
-	return fmt.Errorf("%s: %s", answer.Status, visible.Text(text))
+	_ = answer.Body.Close() // the receiver has the message
+	return nil
 }

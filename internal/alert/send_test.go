@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"io"
 	"mime"
 	"mime/quotedprintable"
@@ -15,11 +16,13 @@ import (
 	"net/mail"
 	"net/smtp"
 	"net/textproto"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/api"
 	"shoal/internal/control"
@@ -146,6 +149,8 @@ func TestAdd(t *testing.T) {
 			http.Redirect(w, r, "/good", http.StatusFound)
 		case "/gone":
 			http.Error(w, "channel_not_found", http.StatusNotFound)
+		case "/query":
+			http.Error(w, "bad signature "+r.FormValue("sig"), http.StatusUnauthorized)
 		case "/echo":
 			http.Error(w, "no "+r.URL.Path, http.StatusNotFound)
 		}
@@ -157,7 +162,12 @@ func TestAdd(t *testing.T) {
 	}
 	good := server.URL + "/good/hidden"
 	for want, r := range map[string]api.ReceiverSpec{
-		`type "teams": must be`:            {Type: "teams", URL: good},
+		`type "pager": must be`:            {Type: "pager", URL: good},
+		"type discord takes no secret":     {Type: api.ReceiverDiscord, URL: good, Secret: "hidden"},
+		"--every 1s: must be between":      {Type: api.ReceiverHeartbeat, URL: good, Every: time.Second},
+		"--every 1m0s: only a receiver":    {Type: api.ReceiverTeams, URL: good, Every: time.Minute},
+		`--title "prod": a heartbeat`:      {Type: api.ReceiverHeartbeat, URL: good, Title: "prod"},
+		"401 Unauthorized; it is not":      {Type: api.ReceiverTeams, URL: server.URL + "/query?sig=hidden-hidden-hidden"},
 		"must be https://HOST":             {Type: api.ReceiverSlack, URL: "hooks.example.com/hidden"},
 		"must be smtp://HOST":              {Type: api.ReceiverEmail, URL: good},
 		"email needs --to":                 {Type: api.ReceiverEmail, URL: "smtp://127.0.0.1:9"},
@@ -184,5 +194,32 @@ func TestAdd(t *testing.T) {
 	shown, _ := json.Marshal([]any{List(w.Control), audited})
 	if !strings.Contains(string(shown), "create receiver webhook") || strings.Contains(string(shown), "hidden") {
 		t.Errorf("%s", shown)
+	}
+}
+
+// TestNewTypesNeedNewManagers checks that no manager can lead that would treat these receivers as webhooks.
+func TestNewTypesNeedNewManagers(t *testing.T) {
+	released := slices.DeleteFunc(api.Features(), func(f api.Feature) bool { return f == api.FeatureDataSafety })
+	for _, kind := range []api.ReceiverType{api.ReceiverDiscord, api.ReceiverTeams, api.ReceiverHeartbeat} {
+		w := controltest.New(t)
+		w.Upgraded("node1", true)
+		add := func(kind api.ReceiverType) error {
+			_, err := Add(t.Context(), w.Control, api.ReceiverRequest{NoTest: true, ReceiverSpec: api.ReceiverSpec{Type: kind, URL: "http://127.0.0.1:9"}})
+			return err
+		}
+		old := &api.Node{Meta: api.Meta{ID: "old"}, Role: swarm.NodeRoleManager, Features: released}
+		w.Put(old)
+		controltest.WantError(t, add(kind), errdefs.IsFailedPrecondition, "does not support receivers of type "+string(kind))
+		if err := errors.Join(add(api.ReceiverSlack), control.LabelsKnownTo(w.View(), released, "")); err != nil {
+			t.Fatal(err)
+		}
+		old, _ = w.View().Nodes.Get("old")
+		demoted := api.Clone(old)
+		demoted.Role = swarm.NodeRoleWorker
+		w.Put(demoted)
+		if err := add(kind); err != nil {
+			t.Fatal(err)
+		}
+		controltest.WantError(t, control.LabelsKnownTo(w.View(), released, "it does not know"), errdefs.IsFailedPrecondition, "of type "+string(kind))
 	}
 }

@@ -53,3 +53,32 @@ func wording(title string, m api.AlertMessage) (subject, body string) {
 	// A message that has waited must not look like news.
 	return visible.Text(cmp.Or(title, "shoal") + ": " + subject), strings.Join(append(lines, m.At.UTC().Format(timeFormat)), "\n")
 }
+
+// wordingWithin is like wording, for a receiver that limits the length of messages. It counts the last
+// alerts instead of listing them until the message fits, and cuts the text only if one alert is too long.
+func wordingWithin(title string, m api.AlertMessage, fits func(subject, body string) bool) (subject, body string) {
+	subject, body = wording(title, m)
+	for !fits(subject, body) && len(m.Firing)+len(m.Resolved) > 1 {
+		if len(m.Resolved) > 0 {
+			m.Resolved = m.Resolved[:len(m.Resolved)-1]
+			m.MoreResolved++
+		} else {
+			m.Firing = m.Firing[:len(m.Firing)-1]
+			m.MoreFiring++
+		}
+		subject, body = wording(title, m)
+	}
+	for limit := len(subject) + len(body); !fits(subject, body) && limit > 0; limit = limit * 3 / 4 {
+		subject = shorten(subject, limit)
+		body = shorten(body, limit)
+	}
+	return subject, body
+}
+
+// shorten cuts a text after a number of bytes, and marks the cut.
+func shorten(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return strings.ToValidUTF8(text[:limit], "") + "..."
+}

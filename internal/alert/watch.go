@@ -2,8 +2,6 @@ package alert
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -21,8 +19,6 @@ const (
 	lookFactor = 50
 	// diskEvery is how often the nodes are asked about their disks.
 	diskEvery = time.Minute
-	// firstRetry is the pause after a receiver has not accepted a message. It doubles up to lastRetry.
-	firstRetry, lastRetry = 5 * time.Second, 10 * time.Minute
 )
 
 // Watcher turns what is wrong into messages, and delivers them.
@@ -50,7 +46,12 @@ func (w Watcher) Run(ctx context.Context) error {
 		v, _, _ := feed.TakeView()
 		wanted := map[string]func(context.Context){}
 		for r := range v.Receivers.All() {
-			wanted[""], wanted[r.ID] = w.watch, func(ctx context.Context) { w.deliver(ctx, r.ID) }
+			if r.Type == api.ReceiverHeartbeat {
+				wanted[r.ID] = func(ctx context.Context) { w.heartbeat(ctx, r) }
+				continue
+			}
+			wanted[""] = w.watch
+			wanted[r.ID] = func(ctx context.Context) { w.deliver(ctx, r.ID) }
 		}
 		for id, run := range wanted {
 			if running[id] == nil {
@@ -85,7 +86,9 @@ func (w Watcher) watch(ctx context.Context) {
 		took := time.Since(f.now)
 		f.view = nil // it would keep old objects in memory
 		for r := range c.View().Receivers.All() {
-			w.update(ctx, r.ID, func(r *api.Receiver) *api.Receiver { return t.tell(r, f.now, api.NewID()) })
+			if r.Type != api.ReceiverHeartbeat {
+				w.update(ctx, r.ID, func(r *api.Receiver) *api.Receiver { return t.tell(r, f.now, api.NewID()) })
+			}
 		}
 		if !notify.Sleep(ctx, max(lookEvery, lookFactor*took)) {
 			return
@@ -107,58 +110,4 @@ func (w Watcher) update(ctx context.Context, id string, change func(*api.Receive
 		w.Control.Log.Error("cannot save the messages of a receiver of alerts", zap.Error(err))
 	}
 	return err == nil
-}
-
-// deliver sends the messages of one receiver in their order, each until it is accepted.
-func (w Watcher) deliver(ctx context.Context, id string) {
-	feed := w.Control.Watch(api.KindReceiver)
-	defer feed.Close()
-	deliver, pause, accepted := send, firstRetry, ""
-	if w.Send != nil {
-		deliver = w.Send
-	}
-	for ctx.Err() == nil {
-		v, _, _ := feed.TakeView()
-		r, ok := v.Receivers.Get(id)
-		if !ok || len(r.Queue) == 0 {
-			select {
-			case <-ctx.Done():
-			case <-feed.Ready():
-			}
-			continue
-		}
-		var err error
-		if m := r.Queue[0]; m.ID != accepted { // otherwise only storing that has failed
-			if err = deliver(ctx, r.ReceiverSpec, m); err == nil {
-				accepted = m.ID
-			}
-		}
-		if err != nil && ctx.Err() == nil && r.Problem == "" {
-			w.Control.Log.Warn("a receiver of alerts accepts no messages; they wait", zap.String("receiver", r.Name), zap.Error(err))
-		}
-		if w.update(ctx, id, func(r *api.Receiver) *api.Receiver { return afterAttempt(r, accepted, err) }) && err == nil {
-			pause = firstRetry
-			continue
-		}
-		notify.Sleep(ctx, pause)
-		pause = min(2*pause, lastRetry)
-	}
-}
-
-func afterAttempt(r *api.Receiver, accepted string, err error) *api.Receiver {
-	next := api.Clone(r)
-	switch {
-	case err == nil:
-		next.Queue = slices.DeleteFunc(slices.Clone(r.Queue), func(m api.AlertMessage) bool { return m.ID == accepted })
-		next.SentAt, next.Problem = time.Now().UTC(), ""
-	case errors.As(err, new(contentError)) && len(r.Queue) > 0 && len(r.Queue[0].Firing)+len(r.Queue[0].Resolved) > 0:
-		// It would hold up all later ones, so it only says that there was something.
-		m := r.Queue[0]
-		next.Problem, next.Queue = err.Error(), slices.Concat([]api.AlertMessage{{ID: api.NewID(), At: m.At, Lost: m.Lost + 1}}, r.Queue[1:])
-	case r.Problem == err.Error():
-		return nil
-	default:
-		next.Problem = err.Error()
-	}
-	return next
 }

@@ -12,10 +12,13 @@ type Receiver struct {
 	// Open are the alerts that it was told of, and that are not over.
 	Open []Alert `json:",omitempty"`
 	// Queue has the messages that it has not accepted yet, the oldest first, and QueuedAt is when the last was made.
+	// A heartbeat has no queue. Its QueuedAt is written before each ping, to prove that the cluster has a quorum.
 	Queue    []AlertMessage `json:",omitempty"`
 	QueuedAt time.Time      `json:",omitzero"`
 	SentAt   time.Time      `json:",omitzero"`
 	Problem  string         `json:",omitempty"` // why it has not accepted the first
+	// Refused has the mail server's reply for each email address that it refused at the last attempt.
+	Refused map[string]string `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -31,6 +34,8 @@ type ReceiverSpec struct {
 	From   string   `json:",omitempty"`
 	// Title is what messages call the cluster.
 	Title string `json:",omitempty"`
+	// Every is the time between two pings of a heartbeat.
+	Every time.Duration `json:",omitempty"`
 }
 
 // ReceiverType is the protocol of a receiver.
@@ -43,7 +48,18 @@ const (
 	ReceiverNtfy    ReceiverType = "ntfy"
 	ReceiverEmail   ReceiverType = "email"
 	ReceiverWebhook ReceiverType = "webhook"
+
+	ReceiverDiscord ReceiverType = "discord"
+	ReceiverTeams   ReceiverType = "teams"
+	// ReceiverHeartbeat is an outside monitor. It gets periodic pings instead of alerts.
+	ReceiverHeartbeat ReceiverType = "heartbeat"
 )
+
+// NeedsDataSafety reports whether only managers with FeatureDataSafety know the type. Others would treat
+// the receiver as a webhook.
+func (t ReceiverType) NeedsDataSafety() bool {
+	return t == ReceiverDiscord || t == ReceiverTeams || t == ReceiverHeartbeat
+}
 
 // ReceiverRequest adds a receiver.
 type ReceiverRequest struct {
@@ -61,6 +77,9 @@ type ReceiverSummary struct {
 	Waiting int       // messages
 	SentAt  time.Time `json:",omitzero"`
 	Problem string    `json:",omitempty"`
+	// Partial is set if Problem concerns only some recipients, and the others get the messages.
+	Partial bool          `json:",omitempty"`
+	Every   time.Duration `json:",omitempty"` // of a heartbeat
 }
 
 // Alert is one thing that is wrong.
@@ -88,4 +107,7 @@ type AlertMessage struct {
 	MoreResolved int  `json:",omitempty"`
 	Lost         int  `json:",omitempty"`
 	Test         bool `json:",omitempty"`
+	// Done lists the recipients of an email that have got it, or were refused permanently, while it
+	// still waits for others.
+	Done []string `json:",omitempty"`
 }

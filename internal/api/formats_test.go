@@ -31,7 +31,9 @@ func TestFormats(t *testing.T) {
 		"release-words": []ReleaseResult{
 			ReleaseResult(KindStackPreview), ReleaseDeploying, ReleaseSucceeded, ReleaseFailed, ReleaseRolledBack, ReleaseUnplaceable, ReleaseTimedOut, ReleaseUnfinished, ReleaseConverging,
 		},
-		"one-off-words": []OneOffKind{OneOffBefore, OneOffRun},
+		"more-receiver-words": []ReceiverType{ReceiverDiscord, ReceiverTeams, ReceiverHeartbeat},
+		"s3-addressing-words": []S3Addressing{S3PathStyle, S3VirtualHosted},
+		"one-off-words":       []OneOffKind{OneOffBefore, OneOffRun},
 		// Exchanged with clients.
 		"deployment": new(Deployment), "stack-rollback": new(Rollback), "stack-rollback-step": new(RollbackStep), "stack-preview-request": new(StackPreviewRequest), "run-options": new(RunOptions),
 		"build-question": new(BuildQuestion), "build-plan": new(BuildPlan), "build-request": new(BuildRequest), "build-file": new(BuildFile), "build-result": new(BuildResult),

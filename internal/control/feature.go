@@ -86,6 +86,9 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 	if !slices.Contains(features, api.FeatureAlerts) && v.Receivers.Len() > 0 {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has receivers of alerts, a feature which " + remedy)
 	}
+	if what := dataSafetySetting(v); what != "" && !slices.Contains(features, api.FeatureDataSafety) {
+		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has " + what + ", a feature which " + remedy)
+	}
 	if c := v.Cluster(); c != nil && !slices.Contains(features, api.FeatureJoinTokens) &&
 		slices.ContainsFunc(c.ExtraTokens, func(t api.JoinToken) bool { return !t.Expired(time.Now()) }) {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has additional join tokens, a feature which " + remedy)
