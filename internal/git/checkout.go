@@ -11,7 +11,6 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
-	"github.com/go-git/go-git/v5/plumbing/storer"
 )
 
 // A few bytes of trees that name each other can stand for any number of files.
@@ -27,7 +26,7 @@ var errTooLarge = fmt.Errorf("a commit can have %d GiB in %d files, and this one
 const lfsPointer = "version https://git-lfs.github.com/spec/v1\n"
 
 // checkOut writes the files of a commit into a new directory, for everybody to read, and returns its subject.
-func checkOut(objects storer.EncodedObjectStorer, commit plumbing.Hash, dir string) (string, error) {
+func checkOut(objects *store, commit plumbing.Hash, dir string) (string, error) {
 	data, err := readObject(objects, plumbing.CommitObject, commit)
 	if err != nil {
 		return "", err
@@ -45,7 +44,7 @@ func checkOut(objects storer.EncodedObjectStorer, commit plumbing.Hash, dir stri
 }
 
 type checkout struct {
-	objects storer.EncodedObjectStorer
+	objects *store
 	root    *os.Root
 	files   int
 	bytes   int64
@@ -72,7 +71,9 @@ func (c *checkout) tree(hash plumbing.Hash, dir string) error {
 		case filemode.Submodule:
 			err = c.missing(name, "submodule")
 		default:
-			err = c.blob(e, name)
+			if err = c.blob(e, name); err != nil {
+				err = fmt.Errorf("file %q: %w", name, err)
+			}
 		}
 		if err != nil {
 			return err
@@ -88,25 +89,26 @@ func (c *checkout) missing(name, kind string) error {
 }
 
 func (c *checkout) blob(e entry, name string) error {
-	blob, err := c.objects.EncodedObject(plumbing.BlobObject, e.Hash)
+	data, size, err := c.objects.open(plumbing.BlobObject, e.Hash)
 	if err != nil {
 		return err
 	}
-	if c.bytes += blob.Size(); c.bytes > maxBytes {
+	c.bytes += size
+	if c.bytes > maxBytes {
 		return errTooLarge
 	}
-	data, err := blob.Reader()
-	if err != nil {
-		return err
-	}
-	defer data.Close()
 	head, err := io.ReadAll(io.LimitReader(data, maxPath))
 	switch {
 	case err != nil:
 		return err
+	case e.Mode == filemode.Symlink && size >= maxPath:
+		return fmt.Errorf("the target of the symlink has %d bytes, and the limit is %d", size, maxPath-1)
 	case e.Mode == filemode.Symlink:
 		return c.root.Symlink(string(head), name)
 	case bytes.HasPrefix(head, []byte(lfsPointer)):
+		if _, err := io.Copy(io.Discard, data); err != nil { // the hash is verified at the end
+			return err
+		}
 		return c.missing(name, "lfs-file")
 	}
 	mode := os.FileMode(0o644)

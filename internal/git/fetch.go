@@ -5,27 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"path/filepath"
 	"strings"
 
-	"github.com/go-git/go-billy/v5/osfs"
 	"github.com/go-git/go-git/v5/plumbing"
-	"github.com/go-git/go-git/v5/plumbing/cache"
-	"github.com/go-git/go-git/v5/plumbing/format/packfile"
 	"github.com/go-git/go-git/v5/plumbing/protocol/packp"
 	"github.com/go-git/go-git/v5/plumbing/protocol/packp/capability"
 	"github.com/go-git/go-git/v5/plumbing/protocol/packp/sideband"
-	"github.com/go-git/go-git/v5/storage/filesystem"
 
 	"shoal/internal/api"
 	"shoal/internal/nearest"
 )
 
-const (
-	maxSubject = 200
-	// largeObject is the size from which a file is not read into memory.
-	largeObject = 1 << 20
-)
+const maxSubject = 200
 
 // Fetch finds the commit that a ref is at, and writes its files if it is a new one. It gets that commit alone and
 // keeps nothing for the next time, so a history that was rewritten is no special case.
@@ -40,9 +32,10 @@ func Fetch(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
 	if err != nil || f.Dir == "" || found.Hash == f.Have {
 		return found, err
 	}
-	pack := f.Dir + ".git"
-	defer os.RemoveAll(pack)
-	objects := filesystem.NewStorageWithOptions(osfs.New(pack), cache.NewObjectLRU(16*cache.MiByte), filesystem.Options{LargeObjectThreshold: largeObject, KeepDescriptors: true})
+	objects, err := newStore(filepath.Dir(f.Dir))
+	if err != nil {
+		return found, err
+	}
 	defer objects.Close()
 	if err := s.download(ctx, want, objects); err != nil {
 		return found, fmt.Errorf("fetch commit %s: %w", api.ShortCommit(found.Hash), err)
@@ -89,7 +82,7 @@ func resolve(refs *packp.AdvRefs, ref string) (named, commit plumbing.Hash, err 
 	return named, commit, fmt.Errorf("the repository has no branch or tag %s: %s", ref, hint)
 }
 
-func (s *session) download(ctx context.Context, want plumbing.Hash, into *filesystem.Storage) error {
+func (s *session) download(ctx context.Context, want plumbing.Hash, into *store) error {
 	r := packp.NewUploadPackRequestFromCapabilities(s.refs.Capabilities)
 	r.Wants = []plumbing.Hash{want}
 	for _, c := range []capability.Capability{capability.Shallow, capability.NoProgress} {
@@ -115,7 +108,7 @@ func (s *session) download(ctx context.Context, want plumbing.Hash, into *filesy
 		pack = sideband.NewDemuxer(sideband.Sideband, pack)
 	}
 	limited := &io.LimitedReader{R: pack, N: maxBytes}
-	if err = packfile.UpdateObjectStorage(into, limited); limited.N == 0 {
+	if err = into.unpack(limited); limited.N == 0 {
 		return errTooLarge
 	}
 	return err

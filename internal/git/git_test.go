@@ -1,6 +1,7 @@
 package git
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -51,7 +52,7 @@ func refused(t *testing.T, f api.GitFetch, want string) {
 func has(t *testing.T, dir, name, want string) {
 	t.Helper()
 	if got, err := os.ReadFile(filepath.Join(dir, name)); string(got) != want {
-		t.Errorf("%s has %d bytes (%v), want %d", name, len(got), err, len(want))
+		t.Errorf("%s has the wrong content: %d bytes (%v), want %d", name, len(got), err, len(want))
 	}
 }
 
@@ -83,6 +84,25 @@ func TestFiles(t *testing.T) {
 	if _, dir := fetched(t, f); os.Remove(dir) == nil {
 		t.Error("a known commit was fetched again")
 	}
+}
+
+// TestSimilarLargeFiles has git send one file as a delta that copies backwards and then forwards.
+func TestSimilarLargeFiles(t *testing.T) {
+	r, f := overHTTP(t)
+	rows := func(from, to int) string {
+		var text strings.Builder
+		for i := from; i < to; i++ {
+			fmt.Fprintf(&text, "%d,%x\n", i, sha256.Sum256(fmt.Append(nil, i)))
+		}
+		return text.String()
+	}
+	a := rows(0, 20_000)
+	b := rows(100, 200) + rows(0, 100) + rows(1000, 20_000)
+	// Among files with the same name, git makes the largest file the base.
+	r.Commit("first", "a/reference-table.csv", a, "b/reference-table.csv", b)
+	_, dir := fetched(t, f)
+	has(t, dir, "a/reference-table.csv", a)
+	has(t, dir, "b/reference-table.csv", b)
 }
 
 func TestRefs(t *testing.T) {

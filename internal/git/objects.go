@@ -8,7 +8,6 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
-	"github.com/go-git/go-git/v5/plumbing/storer"
 )
 
 // Commits and trees are read here: go-git's package for them brings OpenPGP, half a megabyte in everybody's binary.
@@ -18,19 +17,14 @@ const maxObject = 64 << 20
 
 var errMalformed = errors.New("the repository has a malformed commit or tree")
 
-func readObject(objects storer.EncodedObjectStorer, kind plumbing.ObjectType, hash plumbing.Hash) ([]byte, error) {
-	o, err := objects.EncodedObject(kind, hash)
+func readObject(objects *store, kind plumbing.ObjectType, hash plumbing.Hash) ([]byte, error) {
+	r, size, err := objects.open(kind, hash)
 	if err != nil {
 		return nil, err
 	}
-	if o.Size() > maxObject {
+	if size > maxObject {
 		return nil, errTooLarge
 	}
-	r, err := o.Reader()
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
 	return io.ReadAll(r)
 }
 
