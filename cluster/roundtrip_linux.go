@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math"
 	"net"
 	"time"
 
@@ -8,6 +9,9 @@ import (
 
 	"shoal/internal/link"
 )
+
+// notMeasured is what the kernel reports as the shortest round trip before it has measured one.
+const notMeasured = math.MaxUint32
 
 // roundTrip returns the shortest round trip that the kernel has measured on a TCP
 // connection: how busy the processes at its ends are makes no difference to that.
@@ -22,7 +26,7 @@ func roundTrip(c net.Conn) time.Duration {
 	}
 	var shortest time.Duration
 	_ = raw.Control(func(fd uintptr) { // an error: the connection is closed
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && info.Min_rtt != notMeasured {
 			shortest = time.Duration(info.Min_rtt) * time.Microsecond
 		}
 	})

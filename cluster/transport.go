@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,16 +25,26 @@ type Transport struct {
 	http    http.Transport
 	upgrade http.Transport           // see Upgrade
 	last    atomic.Pointer[tls.Conn] // the latest connection
+
+	link      func() link.Link             // see Over
+	roundTrip func(net.Conn) time.Duration // the kernel's measurement; tests replace it
 }
 
 // NewTransport returns a Transport that opens connections with dial.
 func NewTransport(dial Dial) *Transport {
-	t := &Transport{}
+	t := &Transport{link: func() link.Link { return link.Link{} }, roundTrip: roundTrip}
 	t.http.ForceAttemptHTTP2 = true
 	t.http.IdleConnTimeout = idleTimeout
-	t.http.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout}
+	t.http.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: maxPingTimeout}
 	t.http.DialTLSContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return t.open(dial(ctx, ProtocolHTTP))
+		conn, err := t.open(dial(ctx, ProtocolHTTP))
+		if err != nil {
+			return nil, err
+		}
+		if w, ok := conn.NetConn().(*watched); ok {
+			w.pingTimeout = func() time.Duration { return t.pingTimeout(w) }
+		}
+		return conn, nil
 	}
 	t.upgrade.DialTLSContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return t.open(dial(ctx, ProtocolUpgrade))
@@ -44,10 +53,17 @@ func NewTransport(dial Dial) *Transport {
 }
 
 // Over gives pings the time that they may need on a link. It must be called before the first
-// request, and returns t.
-func (t *Transport) Over(l link.Link) *Transport {
-	t.http.HTTP2.PingTimeout = pingTimeout + l.Stall(pingLosses)
+// request, and returns t. current is called whenever a connection is silent, and must be fast.
+func (t *Transport) Over(current func() link.Link) *Transport {
+	t.link = current
 	return t
+}
+
+// pingTimeout returns how long a ping may take on a connection. The kernel knows the round trip
+// from the first packet on, but only gossip knows about the WireGuard network and about relays.
+func (t *Transport) pingTimeout(c net.Conn) time.Duration {
+	l := link.Slower(t.link(), link.Link{RoundTrip: t.roundTrip(c)})
+	return pingTimeout + l.Stall(pingLosses)
 }
 
 // pingLosses is how often in a row a ping may be lost.
@@ -75,11 +91,13 @@ func (t *Transport) Upgrade(r *http.Request) (*http.Response, error) {
 }
 
 // Bounds for a connection to another node: the silence before a ping, the time to
-// answer it, and how long an unused connection stays open.
+// answer it in a LAN, and how long an unused connection stays open.
 const (
 	pingAfter   = time.Second
 	pingTimeout = 2 * time.Second
 	idleTimeout = 2 * time.Minute
+	// maxPingTimeout is the timeout of net/http. The one that follows the link is in watched.
+	maxPingTimeout = 2 * time.Minute
 )
 
 // CloseIdleConnections closes unused connections.
@@ -147,30 +165,4 @@ func ended(ctx context.Context, c *tls.Conn, soon bool) bool {
 		}
 	}
 	return c.SetReadDeadline(time.Time{}) != nil
-}
-
-// watched is a connection that signals when it is closed, and counts what it receives.
-type watched struct {
-	net.Conn
-	once      sync.Once
-	closed    chan struct{}
-	received  atomic.Int64
-	handshake int64 // of it, until the end of the TLS handshake
-}
-
-func watch(c net.Conn) *watched { return &watched{Conn: c, closed: make(chan struct{})} }
-
-// NetConn returns the TCP connection.
-func (w *watched) NetConn() net.Conn { return w.Conn }
-
-func (w *watched) Read(b []byte) (int, error) {
-	n, err := w.Conn.Read(b)
-	w.received.Add(int64(n))
-	return n, err
-}
-
-func (w *watched) Close() error {
-	err := w.Conn.Close()
-	w.once.Do(func() { close(w.closed) })
-	return err
 }

@@ -95,7 +95,7 @@ func (c *Client) next() (swarm.Peer, bool) {
 func (c *Client) transport(nodeID, addr string) *cluster.Transport {
 	return cluster.NewTransport(func(ctx context.Context, protocol string) (*tls.Conn, error) {
 		return c.cfg.Cluster.Port.Dial(ctx, addr, protocol, ca.Peer{NodeID: nodeID})
-	}).Over(c.link(nodeID))
+	}).Over(func() link.Link { return c.link(nodeID) })
 }
 
 func (c *Client) link(nodeID string) link.Link {
@@ -118,7 +118,7 @@ func (c *Client) toManager(nodeID, addr string) *cluster.Transport {
 			c.cfg.Managers.failed(nodeID, addr)
 		}
 		return conn, err
-	}).Over(c.link(nodeID))
+	}).Over(func() link.Link { return c.link(nodeID) })
 }
 
 // Get requests something from a specific node.
@@ -248,5 +248,5 @@ func Over(conn *tls.Conn) *cluster.Transport {
 		default:
 			return nil, fmt.Errorf("the connection to %s is gone", conn.RemoteAddr())
 		}
-	}).Over(link.Unknown())
+	}).Over(link.Unknown)
 }
