@@ -76,10 +76,7 @@ func (v *viewer) open(page string) { v.t.Helper(); v.do(nil, chromedp.Navigate(v
 // click clicks on an element wherever it is: the page may change just before a pointer arrives.
 func (v *viewer) click(selector string) {
 	v.t.Helper()
-	v.do(nil, chromedp.WaitVisible(chromedp.CSS(selector)))
-	if _, err := chromedp.Run(v.tab, chromedp.Evaluate[chromedp.Void](fmt.Sprintf("document.querySelector(%q).click()", selector))); err != nil {
-		v.t.Fatal(err)
-	}
+	v.do(nil, chromium.Click(selector))
 }
 
 // text returns what the page shows.
@@ -130,7 +127,7 @@ func TestConsole(t *testing.T) {
 
 	v.click("#stacks a[href='services/web']")
 	v.sees("2 of 2 tasks run", "web.1", "web.2", "Revisions")
-	v.do(nil, chromedp.SetValue(chromedp.CSS("input[name=replicas]"), "3"))
+	v.do(nil, chromium.Fill("input[name=replicas]", "3"))
 	v.click("form[action='do/scale'] button")
 	v.sees("3 of 3 tasks run", "web.3")
 
@@ -156,10 +153,10 @@ func TestConsolePages(t *testing.T) {
 	h1 := bed.Host(0)
 	v := view(t, h1)
 	v.open("deploy")
-	v.do(nil, chromedp.SetValue(chromedp.CSS("input[name=stack]"), "shop"))
+	v.do(nil, chromium.Fill("input[name=stack]", "shop"))
 	write := func(file string) {
 		t.Helper()
-		v.do(nil, chromedp.SetValue(chromedp.CSS("textarea"), ""), chromedp.SendKeys(chromedp.CSS("textarea"), file))
+		v.do(nil, chromium.Type("textarea", file))
 	}
 	write("services:\n  web:\n    imagge: " + testbed.WebV1 + "\n")
 	v.sees("Line 3", "imagge")

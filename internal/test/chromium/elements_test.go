@@ -1,0 +1,94 @@
+package chromium
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+)
+
+// restlessPage replaces its form all the time, and reports each click with the value of the field.
+// Like the console, it keeps what was typed. With ?reload, it also loads itself again and again.
+const restlessPage = `<!doctype html><div></div><textarea></textarea><script>
+const place = document.querySelector("div");
+setInterval(() => {
+  const value = document.querySelector("input")?.value ?? "";
+  place.innerHTML = "<input><button>Go</button>";
+  place.firstChild.value = value;
+});
+place.onclick = () => {
+  const request = new XMLHttpRequest();
+  request.open("POST", "/?value=" + place.firstChild.value, false);
+  request.send();
+};
+if (location.search) setTimeout(() => location.reload(), 60);
+</script>`
+
+func TestActionsOnChangingPage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs chromium")
+	}
+	var mu sync.Mutex
+	var clicks []string
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			mu.Lock()
+			defer mu.Unlock()
+			clicks = append(clicks, r.FormValue("value"))
+		}
+		_, _ = io.WriteString(w, restlessPage) // the browser may have left
+	}))
+	defer server.Close()
+	tab, end, err := Start(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer end()
+	do := func(actions ...chromedp.Action[chromedp.Void]) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(tab, time.Minute)
+		defer cancel()
+		if err := chromedp.Do(ctx, actions...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	clicked := func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(clicks)
+	}
+
+	do(chromedp.Navigate(server.URL))
+	var want []string
+	for i := range 20 {
+		want = append(want, fmt.Sprint(i))
+		do(Fill("input", want[i]), Click("button"))
+	}
+	if got := clicked(); !slices.Equal(got, want) {
+		t.Errorf("clicked with %q, want %q", got, want)
+	}
+
+	do(Type("textarea", "old"), Type("textarea", "a: \"b\"\nc"))
+	if got, err := chromedp.Run(tab, chromedp.Evaluate[string](`document.querySelector("textarea").value`)); got != "a: \"b\"\nc" {
+		t.Errorf("typed %q: %v", got, err)
+	}
+
+	short, cancel := context.WithTimeout(tab, 100*time.Millisecond)
+	defer cancel()
+	if err := chromedp.Do(short, Click("#missing")); err == nil || !strings.Contains(err.Error(), "#missing") {
+		t.Errorf("click on a missing element: %v", err)
+	}
+
+	do(chromedp.Navigate(server.URL + "?reload"))
+	for began := time.Now(); time.Since(began) < time.Second; {
+		do(Fill("input", "x"))
+	}
+}
