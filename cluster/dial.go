@@ -68,12 +68,14 @@ func DialJoin(ctx context.Context, addr string, token ca.Token) (*tls.Conn, *x50
 }
 
 func dialTLS(ctx context.Context, addr string, config *tls.Config) (*tls.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTime)
-	defer cancel()
-	conn, err := (&net.Dialer{Control: StableSource}).DialContext(ctx, "tcp", addr)
+	began := time.Now()
+	dialer := net.Dialer{Control: StableSource, Timeout: handshakeTime}
+	conn, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
+	ctx, cancel := context.WithDeadline(ctx, began.Add(handshakeTimeout(roundTrip(conn))))
+	defer cancel()
 	return clientTLS(ctx, conn, addr, config)
 }
 

@@ -21,3 +21,16 @@ func TestWrongClocksAreNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestHandshakeTimeoutFollowsRoundTrip(t *testing.T) {
+	for roundTrip, want := range map[time.Duration]time.Duration{
+		0:                      5 * time.Second,
+		time.Millisecond:       5 * time.Second,
+		500 * time.Millisecond: 16 * time.Second,
+		time.Minute:            16 * time.Second,
+	} {
+		if got := handshakeTimeout(roundTrip); got != want {
+			t.Errorf("round trip %s: got %s, want %s", roundTrip, got, want)
+		}
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"shoal/internal/link"
 )
 
 // Limits for connections without a certificate: their number in total and per
@@ -13,9 +15,11 @@ const (
 	maxUnauth        = 512
 	maxUnauthPerAddr = 32 // several nodes may share an address behind NAT
 
-	// handshakeTime is how long a handshake may wait for the peer. How long the peer waits
-	// for its turn does not count.
+	// handshakeTime is how long a handshake in a LAN may wait for the peer. How long the peer
+	// waits for its turn does not count.
 	handshakeTime = 5 * time.Second
+	// handshakeLosses is how often in a row a packet of a handshake may be lost on a slow link.
+	handshakeLosses = 4
 
 	// handshakeBytes is far more than a handshake needs: our certificate chains
 	// have about 1.5 KB.
@@ -25,6 +29,13 @@ const (
 	// Joining a cluster, its purpose, takes a second.
 	unauthLifetime = time.Minute
 )
+
+// handshakeTimeout returns how long a handshake may wait for a peer with the given round trip. The
+// extra time has an upper limit, because an unauthenticated peer can pretend to be far away.
+func handshakeTimeout(roundTrip time.Duration) time.Duration {
+	l := link.Link{RoundTrip: min(roundTrip, link.Unknown().RoundTrip)}
+	return handshakeTime + l.Stall(handshakeLosses)
+}
 
 // reset closes a connection with a TCP reset and drops unsent data.
 func reset(c net.Conn) {

@@ -60,7 +60,8 @@ func (t *turn) read(c net.Conn, b []byte) (int, error) {
 	t.pause()
 	late := time.AfterFunc(answerTime-t.waited, t.leave)
 	began := time.Now()
-	_ = c.SetReadDeadline(began.Add(handshakeTime - t.waited)) // then reading fails, too
+	timeout := handshakeTimeout(roundTrip(c))
+	_ = c.SetReadDeadline(began.Add(timeout - t.waited)) // then reading fails, too
 	n, err := c.Read(b)
 	t.waited += time.Since(began)
 	late.Stop()
