@@ -75,7 +75,7 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 	}
 	u := b.newUploader(ctx, &b.meter)
 	b.splitter = newSplitter(b.index, u)
-	pause, err := b.capture(u.ctx, dir, tree.Options{Known: known, Store: b.storeFile, Pause: o.Pause, Busy: o.Busy, SpoolDir: o.SpoolDir})
+	pause, err := b.capture(u.ctx, dir, tree.Options{Known: known, Store: b.storeFile, Pause: o.Pause, Busy: o.Busy, SpoolDir: o.SpoolDir, SkipUnsupported: true})
 	if err := u.finish(cmp.Or(err, b.splitter.wait())); err != nil {
 		return err
 	}
@@ -134,6 +134,9 @@ func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.
 	if err := cmp.Or(err, b.splitter.wait()); err != nil {
 		return 0, err
 	}
+	b.meter.mu.Lock() // uploads still report their progress
+	b.meter.stats.Warnings = append(b.meter.stats.Warnings, captured.Warnings...)
+	b.meter.mu.Unlock()
 	m := manifest{files: captured.Files}
 	for _, f := range m.files {
 		for _, e := range f.Extents {

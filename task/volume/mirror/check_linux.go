@@ -78,9 +78,11 @@ func (r *Replica) refresh(ctx context.Context) error {
 		known[i].Stamp = r.index.local[i]
 	}
 	var blocks blockReader
-	now, err := tree.Capture(ctx, r.path(dataName), tree.Options{Known: known, Store: func(ctx context.Context, c *tree.Content) ([]tree.Extent, error) {
+	store := func(ctx context.Context, c *tree.Content) ([]tree.Extent, error) {
 		return blocks.read(ctx, c, func([]tree.Extent, []byte) error { return nil })
-	}})
+	}
+	// A former volume may have entries beyond the limits. They go when their directory is removed.
+	now, err := tree.Capture(ctx, r.path(dataName), tree.Options{Known: known, Store: store, SkipUnsupported: true})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,7 +112,10 @@ func (r *Replica) recover() error {
 	if err != nil {
 		return err
 	}
-	return r.replay(u, u.plan(), version)
+	if err := r.replay(u, u.plan(), version); !errors.Is(err, tree.ErrXattrsNotStored) {
+		return err
+	}
+	return nil // the replica has no version now
 }
 
 // replay applies the journal. It can be repeated from any point.
@@ -132,6 +136,11 @@ func (r *Replica) replay(u *update, p plan, version string) error {
 		}})
 		return err
 	})
+	if errors.Is(err, tree.ErrXattrsNotStored) {
+		// Another replay would fail again. Without a version, the next round repairs the tree.
+		r.setIndex(index{})
+		return cmp.Or(Release(r.dir), err)
+	}
 	if err == nil {
 		err = r.save(x, version)
 	}

@@ -16,7 +16,8 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// format begins every stream and file. A change of the frames needs a new one.
+// format begins every stream and file. A change of the frames needs a new one, except for
+// fields at the end of a frameEnd, which earlier releases ignore and do not send.
 const format = "shoal mirror 1"
 
 // The kinds of frames, with their content. The values are stored and sent.
@@ -28,7 +29,7 @@ const (
 	frameFile               // path, size, and whether it starts empty; holes and data follow
 	frameHole               // offset and length
 	frameData               // extents; their bytes follow the frame
-	frameEnd                // of an index: version; of an answer: digest of the tree, pause
+	frameEnd                // of an index: version, longest path; of an answer: digest of the tree, pause, whether it may be incomplete
 	frameError              // why the sender gave up
 	frameRename             // a path that the new tree lacks, and the new name of its file; a frameFile may follow
 )

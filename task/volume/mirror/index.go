@@ -15,15 +15,19 @@ import (
 
 // index says what a copy has.
 type index struct {
-	version string
-	files   []tree.File  // in order, with the stamps that they had at the source
-	local   []tree.Stamp // the stamps of the same files in the copy; not sent
-	sum     uint64       // of the stream that it was read from, or saved to
+	version  string
+	files    []tree.File  // in order, with the stamps that they had at the source
+	local    []tree.Stamp // the stamps of the same files in the copy; not sent
+	sum      uint64       // of the stream that it was read from, or saved to
+	maxPath  int          // the longest path that the node which wrote the stream accepts
+	warnings []string     // of the commit that made it; not saved
 }
 
 const (
 	maxVersion = 1024
 	maxName    = 255
+	// oldMaxPath is the limit of releases whose index does not name one.
+	oldMaxPath = 4095
 )
 
 // write returns the checksum of the stream.
@@ -40,7 +44,7 @@ func (x *index) write(out io.Writer) (uint64, error) {
 			w.frame(frameExtents, tree.AppendExtents(w.body, part))
 		}
 	}
-	w.frame(frameEnd, tree.AppendString(w.body, x.version))
+	w.frame(frameEnd, appendUints(tree.AppendString(w.body, x.version), tree.MaxPath))
 	return w.sum, w.Flush()
 }
 
@@ -64,6 +68,10 @@ func readIndex(in io.Reader) (index, error) {
 			f.Extents, err = extend(f.Extents, r.Extents())
 		case kind == frameEnd:
 			x.version, x.sum = r.String("the version's length", maxVersion), r.sum
+			x.maxPath = oldMaxPath
+			if len(r.Rest) > 0 {
+				x.maxPath = int(min(r.number(), tree.MaxPath))
+			}
 			if err = errors.Join(r.Err, checkTree(x.files)); err == nil {
 				return x, nil
 			}

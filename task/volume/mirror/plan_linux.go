@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
@@ -107,11 +108,11 @@ func (r *Replica) apply(dir *tree.Dir, u *update, p plan, local []tree.Stamp, sy
 	if err := content(); err != nil {
 		return index{}, err
 	}
-	if err := r.put(dir, u.files, p.put); err != nil {
+	if err := r.put(dir, u, p.put); err != nil {
 		return index{}, err
 	}
 	syncAll = syncAll || len(p.put) > fewFiles
-	x := index{files: u.files, local: make([]tree.Stamp, len(u.files))}
+	x := index{files: u.files, warnings: u.skipped.List(), local: make([]tree.Stamp, len(u.files))}
 	for i, old, put := 0, 0, p.put; i < len(u.files); i++ {
 		f := &u.files[i]
 		if len(put) == 0 || put[0] != i {
@@ -139,10 +140,10 @@ func (r *Replica) apply(dir *tree.Dir, u *update, p plan, local []tree.Stamp, sy
 }
 
 // put puts the files at the given positions, in the order that Dir.Put asks for.
-func (r *Replica) put(dir *tree.Dir, files []tree.File, positions []int) error {
+func (r *Replica) put(dir *tree.Dir, u *update, positions []int) error {
 	var regular, others, directories []int
 	for _, i := range positions {
-		switch files[i].Kind {
+		switch u.files[i].Kind {
 		case tree.Regular:
 			regular = append(regular, i)
 		case tree.Directory:
@@ -155,7 +156,7 @@ func (r *Replica) put(dir *tree.Dir, files []tree.File, positions []int) error {
 	each := func(dir *tree.Dir, positions []int) error {
 		for _, i := range positions {
 			r.step()
-			if err := dir.Put(&files[i].Entry); err != nil {
+			if err := u.putFile(dir, &u.files[i]); err != nil {
 				return err
 			}
 		}
@@ -179,4 +180,18 @@ func (r *Replica) put(dir *tree.Dir, files []tree.File, positions []int) error {
 		return err
 	}
 	return each(dir, slices.Concat(regular, others, directories))
+}
+
+// putFile puts one file of the new tree, and goes on without some extended attributes if it may.
+func (u *update) putFile(dir *tree.Dir, f *tree.File) error {
+	err := dir.Put(&f.Entry)
+	if !u.maySkip || !errors.Is(err, tree.ErrXattrsNotStored) {
+		return err
+	}
+	u.skipped.Add(f.Path, "is not copied completely: "+errors.Unwrap(err).Error())
+	// No file has an attribute without a name. So every later round sends the entry again, and
+	// a move cannot take it for complete.
+	f.Xattrs = []tree.Xattr{{}}
+	f.Stamp = tree.Stamp{}
+	return nil
 }

@@ -95,6 +95,13 @@ func (r *Replica) rootStamp() (tree.Stamp, error) {
 // State returns what the copy has. It does not wait for other calls.
 func (r *Replica) State() State { return *r.state.Load() }
 
+// Warnings says what the last Commit could not store. See SendOptions.SkipUnsupported.
+func (r *Replica) Warnings() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.index.warnings
+}
+
 func (r *Replica) path(name string) string { return filepath.Join(r.dir, name) }
 
 func (r *Replica) setIndex(x index) {

@@ -9,12 +9,14 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// Stats describes one transfer. Both sides get the same figures.
+// Stats describes one transfer. Both sides get the same numbers.
 type Stats struct {
 	Files int           // entries of all kinds in the tree, without its root
 	Bytes int64         // the sum of their sizes, with holes
 	Sent  int64         // bytes of file data that traveled
 	Pause time.Duration // how long the source's writers were paused
+	// Warnings say what SendOptions.SkipUnsupported has left out. Only the sender gets them.
+	Warnings []string
 }
 
 // SendOptions are the options of Send. For Pause, Busy and SpoolDir, see tree.Options.
@@ -22,6 +24,10 @@ type SendOptions struct {
 	Pause    tree.PauseFunc
 	Busy     bool
 	SpoolDir string
+	// SkipUnsupported copies the rest of a tree that has entries beyond the limits, or extended
+	// attributes that the receiver cannot store: see Stats.Warnings and Replica.Warnings. Otherwise
+	// the round fails. It must not be set for a move.
+	SkipUnsupported bool
 	// Progress, if set, gets Stats.Sent so far. It is called often, and must be quick.
 	Progress func(sent int64)
 }
@@ -35,7 +41,7 @@ func Send(ctx context.Context, w io.Writer, index io.Reader, dir string, o SendO
 	if err != nil {
 		err = fmt.Errorf("read the index of the copy: %w", err)
 	} else {
-		err = s.send(ctx, known.files, dir, o)
+		err = s.send(ctx, known, dir, o)
 	}
 	if err != nil {
 		s.w.frame(frameError, fmt.Appendf(nil, "%.8000s", err))
@@ -52,8 +58,21 @@ type sender struct {
 	progress func(int64)
 }
 
-func (s *sender) send(ctx context.Context, known []tree.File, dir string, o SendOptions) error {
-	options := tree.Options{Known: known, Store: s.store, Busy: o.Busy, Renames: true, SpoolDir: o.SpoolDir}
+func (s *sender) send(ctx context.Context, replica index, dir string, o SendOptions) error {
+	known := replica.files
+	options := tree.Options{
+		Known:           known,
+		Store:           s.store,
+		Busy:            o.Busy,
+		Renames:         true,
+		SpoolDir:        o.SpoolDir,
+		SkipUnsupported: o.SkipUnsupported,
+		Limits: tree.Limits{
+			Path:   replica.maxPath,
+			Name:   maxName,
+			Reason: "which is the limit until shoal is upgraded on the receiving node",
+		},
+	}
 	if o.Pause != nil {
 		options.Pause = func(ctx context.Context) (func() error, error) {
 			if err := s.w.Flush(); err != nil { // do not pause for a receiver that is gone
@@ -83,7 +102,12 @@ func (s *sender) send(ctx context.Context, known []tree.File, dir string, o Send
 	}
 	s.stats.Files, s.stats.Bytes = size(snapshot.Files)
 	s.stats.Pause = snapshot.Pause
-	s.w.frame(frameEnd, appendUints(s.w.body, digest(snapshot.Files), uint64(snapshot.Pause)))
+	s.stats.Warnings = snapshot.Warnings
+	var maySkip uint64
+	if o.SkipUnsupported {
+		maySkip = 1
+	}
+	s.w.frame(frameEnd, appendUints(s.w.body, digest(snapshot.Files), uint64(snapshot.Pause), maySkip))
 	return nil
 }
 

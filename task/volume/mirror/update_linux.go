@@ -18,6 +18,8 @@ type update struct {
 	renamed map[string]string        // new names by the old ones; the new ones are in written, too
 	linked  map[string]bool          // the old files with further names, once there is a rename
 	stats   Stats
+	maySkip bool          // see SendOptions.SkipUnsupported
+	skipped tree.Warnings // by applying the update
 }
 
 // readUpdate reads and checks an answer, and passes the content of files on to w.
@@ -149,6 +151,7 @@ func (u *update) finish(r *frameReader) error {
 	}
 	sum := r.number()
 	u.stats.Pause = time.Duration(r.Size("pause"))
+	u.maySkip = len(r.Rest) > 0 && r.number() == 1
 	u.stats.Files, u.stats.Bytes = size(u.files)
 	if err := errors.Join(r.Err, checkTree(u.files), u.checkRenames()); err != nil {
 		return err

@@ -38,12 +38,19 @@ type Options struct {
 	Renames bool
 	// SpoolDir takes the last changes. Reflinks need it on the directory's mount.
 	SpoolDir string
+	// SkipUnsupported leaves out entries and extended attributes that are beyond the limits, and
+	// names them in Snapshot.Warnings. Otherwise the capture fails with ErrUnsupported. It must
+	// not be set if the directory is going to be replaced by the copy.
+	SkipUnsupported bool
+	Limits          Limits
 }
 
 // Snapshot is a directory at one point in time.
 type Snapshot struct {
 	Files []File        // in the order of ComparePaths
 	Pause time.Duration // from the return of Pause to the return of resume
+	// Warnings say what Options.SkipUnsupported has left out.
+	Warnings []string
 }
 
 // Another live pass follows one that stored more than smallPass, and at most half as much
@@ -75,13 +82,13 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 			return Snapshot{}, err
 		}
 		if !c.live {
-			return Snapshot{Files: c.files}, nil
+			return Snapshot{Files: c.files, Warnings: c.skipped.List()}, nil
 		}
 		if c.stored > smallPass && c.stored <= before/2 {
 			continue
 		}
 		if o.Pause == nil {
-			return Snapshot{Files: withoutOrphans(c.files)}, nil
+			return Snapshot{Files: withoutOrphans(c.files), Warnings: c.skipped.List()}, nil
 		}
 		return c.finish(ctx, s)
 	}
@@ -107,10 +114,11 @@ func withoutOrphans(files []File) []File {
 type capture struct {
 	Options
 	dir      *Dir
-	files    []File // the result of the last pass
-	reliable bool   // see hasReliableStamps
-	live     bool   // writers are running
-	stored   int64  // in this pass
+	files    []File    // the result of the last pass
+	reliable bool      // see hasReliableStamps
+	live     bool      // writers are running
+	stored   int64     // in this pass
+	skipped  *Warnings // in this pass
 }
 
 // contentFunc gives a regular file its extents, at once or after the pass.
@@ -146,13 +154,17 @@ func (c *capture) finish(ctx context.Context, s *spool) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	return Snapshot{c.files, pause}, nil
+	return Snapshot{Files: c.files, Pause: pause, Warnings: c.skipped.List()}, nil
 }
 
 // pass brings c.files up to date. It reads the files whose stamps do not match.
 func (c *capture) pass(ctx context.Context, take contentFunc) error {
-	found, err := c.dir.Walk(ctx)
+	c.skipped = new(Warnings)
+	found, err := c.dir.walk(ctx, c.Limits, c.skipped)
 	if err != nil {
+		return err
+	}
+	if err := c.checkSkipped(); err != nil {
 		return err
 	}
 	var former map[string]*File
@@ -191,7 +203,16 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 		}
 	}
 	c.files = found[:n]
-	return nil
+	return c.checkSkipped()
+}
+
+// checkSkipped returns an error if the pass has left something out, and must not.
+func (c *capture) checkSkipped() error {
+	skipped := c.skipped.List()
+	if c.SkipUnsupported || len(skipped) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w from %s: %s; remove or change it, and try again", ErrUnsupported, c.dir.path, skipped[0])
 }
 
 // read completes a file of a walk. It returns errWritten if the file is gone, or changes
@@ -209,7 +230,7 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		return c.dir.fail("open", f.Path, err)
 	}
 	defer h.close()
-	if h.Kind != f.Kind {
+	if h.Kind != f.Kind || h.Size > maxSize {
 		return errWritten
 	}
 	walked, idle := f.Stamp, age(h.Stamp, now)
@@ -222,13 +243,18 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		content = &Content{Path: f.Path, Size: h.Size, Known: known, source: os.NewFile(uintptr(fd), filepath.Join(c.dir.path, f.Path))}
 		defer content.source.Close()
 	}
+	complete := true
 	if content == nil || !hasNoXattrs(fd) {
-		if err := h.readMetadata(); err != nil {
+		if complete, err = h.readMetadata(); err != nil {
 			return c.dir.fail("read", f.Path, err)
 		}
 	}
+	if !complete {
+		c.skipped.Add(f.Path, "has more extended attributes than can be copied: the limits are 512 KiB in all and 64 KiB of names")
+	}
 	*f = h.File
-	trusted := c.reliable && idle > 0
+	// An incomplete entry gets no stamp, so that every later capture notices what is missing.
+	trusted := c.reliable && idle > 0 && complete
 	if content != nil {
 		trusted = trusted && (hasNoWriter(fd) || c.live && idle > directWriteTime && exposeWriters(fd))
 		if content.data, err = dataRanges(fd, f.Size); err != nil {

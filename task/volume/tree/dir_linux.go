@@ -49,7 +49,7 @@ func (d *Dir) fail(op, path string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &fs.PathError{Op: op, Path: filepath.Join(d.path, path), Err: err}
+	return &fs.PathError{Op: op, Path: filepath.Join(d.path, shorten(path)), Err: err}
 }
 
 // parent returns the directory that has path, valid until the next call, and the name in

@@ -87,7 +87,7 @@ func (d *Decoder) Uint(field string, limit uint64) uint64 {
 }
 
 // Size reads a size or an offset. The sum of two cannot overflow.
-func (d *Decoder) Size(field string) int64 { return int64(d.Uint(field, math.MaxInt64/2)) }
+func (d *Decoder) Size(field string) int64 { return int64(d.Uint(field, maxSize)) }
 
 func (d *Decoder) time() int64 { return int64(d.Uint("time", math.MaxUint64)) }
 
@@ -134,6 +134,8 @@ func (d *Decoder) Entry() Entry {
 	}
 	if e.Kind == Hardlink {
 		d.fail(CheckPath(e.Target))
+	} else if len(e.Target) > MaxSymlink {
+		d.fail(fmt.Errorf("the target of %q is longer than %d bytes", shorten(e.Path), MaxSymlink))
 	}
 	return e
 }
@@ -151,7 +153,7 @@ func (d *Decoder) Extents() []Extent {
 		e := &extents[i]
 		e.Range = Range{end + d.Size("offset"), int64(d.Uint("an extent's length", MaxExtent))}
 		copy(e.Hash[:], d.take(uint64(len(e.Hash))))
-		if end = e.End(); e.Length == 0 || end < 0 || end > math.MaxInt64/2 {
+		if end = e.End(); e.Length == 0 || end < 0 || end > maxSize {
 			d.fail(fmt.Errorf("an extent of %d bytes at %d is impossible", e.Length, e.Offset))
 		}
 	}

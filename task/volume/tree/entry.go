@@ -16,9 +16,6 @@ import (
 // Root is the path of a tree's top directory.
 const Root = "."
 
-// MaxPath is the longest path in a tree, and the longest target of a link.
-const MaxPath = 4095
-
 // Kind is the type of an entry. The values are stored and sent.
 type Kind uint8
 
@@ -82,6 +79,9 @@ func (e *Entry) Equal(o *Entry) bool {
 func CheckPath(path string) error {
 	if len(path) > MaxPath {
 		return fmt.Errorf("path %.60q... is longer than %d bytes", path, MaxPath)
+	}
+	if strings.Count(path, "/") >= MaxDepth {
+		return fmt.Errorf("path %.60q... is more than %d levels deep", path, MaxDepth)
 	}
 	if path == Root {
 		return nil

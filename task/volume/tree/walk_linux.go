@@ -24,8 +24,21 @@ type node struct {
 
 // Walk lists the tree in the order of ComparePaths. It only calls stat, so the files lack
 // Xattrs, Extents and the Target of symlinks: Capture adds those. A directory on which
-// something is mounted is listed as empty, and a mounted file is left out.
+// something is mounted is listed as empty, and a mounted file is left out. So are entries
+// beyond the limits of a tree, which only Capture reports.
 func (d *Dir) Walk(ctx context.Context) ([]File, error) {
+	return d.walk(ctx, Limits{}, new(Warnings))
+}
+
+// walker is what the goroutines of one walk share.
+type walker struct {
+	*Dir
+	group   *errgroup.Group
+	limits  Limits
+	skipped *Warnings
+}
+
+func (d *Dir) walk(ctx context.Context, limits Limits, skipped *Warnings) ([]File, error) {
 	d.leave(0) // open directories may have been renamed since they were used
 	var st unix.Statx_t
 	if err := statx(d.fds[0], "", &st); err != nil {
@@ -39,7 +52,8 @@ func (d *Dir) Walk(ctx context.Context) ([]File, error) {
 		if err != nil {
 			return d.fail("open", Root, err)
 		}
-		return d.list(ctx, group, fd, "", &root)
+		w := walker{Dir: d, group: group, limits: limits, skipped: skipped}
+		return w.list(ctx, fd, "", 1, &root)
 	})
 	if err := group.Wait(); err != nil {
 		return nil, err
@@ -48,12 +62,13 @@ func (d *Dir) Walk(ctx context.Context) ([]File, error) {
 }
 
 // list fills in what is below dir, and closes fd. Idle workers take subdirectories.
-func (d *Dir) list(ctx context.Context, group *errgroup.Group, fd int, prefix string, dir *node) error {
+// depth is the number of names in the paths of the directory's entries.
+func (w *walker) list(ctx context.Context, fd int, prefix string, depth int, dir *node) error {
 	f := os.NewFile(uintptr(fd), dir.Path)
 	defer f.Close()
 	names, err := f.Readdirnames(0)
 	if err != nil && !isGone(err) {
-		return d.fail("list", dir.Path, errors.Unwrap(err))
+		return w.fail("list", dir.Path, errors.Unwrap(err))
 	}
 	slices.Sort(names)
 	dir.children = make([]node, 0, len(names)) // never grows: workers point into it
@@ -65,12 +80,14 @@ func (d *Dir) list(ctx context.Context, group *errgroup.Group, fd int, prefix st
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case len(path) > MaxPath:
-			return d.fail("list", path, unix.ENAMETOOLONG)
 		case isGone(err), err == nil && isMount(&st) && !isDir:
 			continue
 		case err != nil:
-			return d.fail("stat", path, err)
+			return w.fail("stat", path, err)
+		}
+		if reason := w.limits.check(path, name, depth, st.Size); reason != "" {
+			w.skipped.Add(path, "is not copied: "+reason)
+			continue
 		}
 		dir.children = append(dir.children, node{File: describe(path, &st), device: unix.Mkdev(st.Dev_major, st.Dev_minor), linked: st.Nlink > 1 && !isDir})
 		if !isDir {
@@ -80,10 +97,10 @@ func (d *Dir) list(ctx context.Context, group *errgroup.Group, fd int, prefix st
 		if isGone(err) || err == unix.EXDEV {
 			continue
 		} else if err != nil {
-			return d.fail("open", path, err)
+			return w.fail("open", path, err)
 		}
 		child := &dir.children[len(dir.children)-1]
-		if descend := func() error { return d.list(ctx, group, sub, path+"/", child) }; !group.TryGo(descend) {
+		if descend := func() error { return w.list(ctx, sub, path+"/", depth+1, child) }; !w.group.TryGo(descend) {
 			if err := descend(); err != nil {
 				return err
 			}

@@ -167,9 +167,14 @@ func (h *handle) setMetadata(e *Entry) error {
 			return err
 		}
 	}
-	if err := h.setXattrs(e.Xattrs); err != nil {
-		return err
+	xattrErr := h.setXattrs(e.Xattrs)
+	if xattrErr != nil && !errors.Is(xattrErr, ErrXattrsNotStored) {
+		return xattrErr
 	}
+	return cmp.Or(h.setModeAndTime(e), xattrErr)
+}
+
+func (h *handle) setModeAndTime(e *Entry) error {
 	// Linux accepts handles for the mode since 6.6, and for times since 5.8. The path through /proc
 	// is slower.
 	if h.Kind != Symlink && unix.Fchmodat(h.fd, "", e.Mode, unix.AT_EMPTY_PATH) != nil {
