@@ -106,6 +106,8 @@ type VolumeCopy struct {
 	Problem string    `json:",omitempty"`
 	// Failures counts those in a row that had another cause than a node that could not be reached.
 	Failures int `json:",omitempty"`
+	// Warning says what the last complete transfer has left out.
+	Warning string `json:",omitempty"`
 	// Shrunk is set if the node has refused the last transfer because the volume is now empty or far smaller.
 	Shrunk bool `json:",omitempty"`
 	// Unwanted is set if the copy is to be deleted.

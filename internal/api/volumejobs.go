@@ -62,6 +62,8 @@ type VolumeJob struct {
 	Final  bool   `json:",omitempty"` // no container may use the volumes
 	// Guarded is set for a transfer that must not replace a replica with far less data.
 	Guarded bool `json:",omitempty"`
+	// SkipUnsupported lets a transfer leave out, with a warning, what it cannot copy. A move must not.
+	SkipUnsupported bool `json:",omitempty"`
 	// Until is part of the name of what the job sets aside; see AsideName.
 	Until time.Time `json:",omitzero"`
 	// Restored is set if what becomes the volume was restored, not copied.
@@ -122,7 +124,7 @@ type JobResult struct {
 	// Aside are the volumes of which data was set aside.
 	Aside     []string         `json:",omitempty"`
 	Snapshots []VolumeSnapshot `json:",omitempty"` // saved, restored or listed
-	// Warnings are what a backup that is complete lacks all the same.
+	// Warnings are what a backup or a transfer has left out, although it is complete.
 	Warnings []string `json:",omitempty"`
 	// SSHHostKey is that of the target, which has to be the same from then on.
 	SSHHostKey string `json:",omitempty"`

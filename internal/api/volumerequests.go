@@ -43,6 +43,7 @@ type CopyStatus struct {
 	At      time.Time `json:",omitzero"` // when its home had this data; zero until it is complete
 	Down    bool      `json:",omitempty"`
 	Shrunk  bool      `json:",omitempty"` // see VolumeCopy
+	Warning string    `json:",omitempty"` // see VolumeCopy
 	Problem string    `json:",omitempty"`
 }
 

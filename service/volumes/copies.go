@@ -135,7 +135,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt))...), nodeID: g[0].Home, routine: true, patience: shortPatience,
 		job: api.VolumeJob{
 			Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.node(nodeID).Addr,
-			Limit: s.CopyLimit, Pause: !s.NoPause, Guarded: true,
+			Limit: s.CopyLimit, Pause: !s.NoPause, Guarded: true, SkipUnsupported: true,
 		},
 	})
 	if !done {
@@ -144,7 +144,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	for _, u := range g {
 		c := u.editCopy(nodeID)
 		if r.err == nil {
-			*c = api.VolumeCopy{NodeID: nodeID, At: r.at.UTC().Add(-r.Age), TriedAt: r.at.UTC()}
+			*c = api.VolumeCopy{NodeID: nodeID, At: r.at.UTC().Add(-r.Age), TriedAt: r.at.UTC(), Warning: strings.Join(r.Warnings, "; ")}
 			u.Bytes = r.Bytes[u.Name]
 			continue
 		}

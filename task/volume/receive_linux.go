@@ -33,7 +33,7 @@ func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	var got receipt
-	if err := a.receive(r, index, endIndex, control); err != nil {
+	if err := a.receive(r, index, endIndex, control, &got); err != nil {
 		// The node's own troubles last. All else is the sender's, the leader's or the connection's.
 		var errno syscall.Errno
 		var path *fs.PathError
@@ -51,7 +51,8 @@ func (a *Agent) hostname() string {
 	return "the other node"
 }
 
-func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), control *http.ResponseController) error {
+// receive takes one transfer, and adds its warnings to a receipt.
+func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), control *http.ResponseController, got *receipt) error {
 	from, err := a.Caller(r)
 	if err != nil {
 		return err
@@ -103,7 +104,11 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	if err := a.Permit(ctx, permission); err != nil {
 		return errdefs.ErrUnavailable.WithMessage(err.Error())
 	}
-	return a.commit(ctx, replica, to, from+o.Transfer, o)
+	if err := a.commit(ctx, replica, to, from+o.Transfer, o); err != nil {
+		return err
+	}
+	got.Warnings = replica.Warnings()
+	return nil
 }
 
 // interruptAt calls interrupt when ctx ends, but never after stop has returned: net/http panics if a

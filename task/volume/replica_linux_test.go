@@ -141,3 +141,25 @@ func TestEarlierReplicaIsGuarded(t *testing.T) {
 		t.Errorf("the replica is not whole: %v", err)
 	}
 }
+
+// TestReplicaNamesWhatItLeavesOut, and a move leaves out nothing.
+func TestReplicaNamesWhatItLeavesOut(t *testing.T) {
+	p := newPair(t)
+	dir, err := os.OpenRoot(p.from.data("a"))
+	must(t, err)
+	name := strings.Repeat("d", 250)
+	for range 140 { // a path of 35,000 bytes
+		must(t, dir.Mkdir(name, 0o755))
+		inner, err := dir.OpenRoot(name)
+		must(t, err, dir.Close())
+		dir = inner
+	}
+	must(t, dir.Close())
+	if _, err := run(t, p.home, api.VolumeJob{Kind: api.JobSend}, "a"); err == nil {
+		t.Error("a move leaves a path out")
+	}
+	r, err := run(t, p.home, api.VolumeJob{Kind: api.JobSend, SkipUnsupported: true}, "a")
+	if err != nil || len(r.Warnings) != 1 || !p.replicaHas("file") {
+		t.Errorf("%q, %v", r.Warnings, err)
+	}
+}

@@ -51,6 +51,8 @@ type offer struct {
 type receipt struct {
 	Error  string `json:",omitempty"`
 	Repeat bool   `json:",omitempty"` // the error may pass
+	// Warnings say what the replica could not store.
+	Warnings []string `json:",omitempty"`
 }
 
 // send brings the copies on another node up to date.
@@ -64,6 +66,7 @@ func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Ui
 	}
 	t.offer.Version = cmp.Or(job.Version, t.offer.Transfer)
 	t.options.Busy = !job.Pause && !job.Final
+	t.options.SkipUnsupported = job.SkipUnsupported
 	if job.Pause {
 		t.options.Pause = a.pauser(job.Volumes, &read)
 	}
@@ -79,6 +82,9 @@ func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Ui
 			mu.Lock()
 			defer mu.Unlock()
 			r.Bytes[v.Name], r.Sent, r.Paused = uint64(stats.Bytes), r.Sent+uint64(stats.Sent), max(r.Paused, stats.Pause)
+			for _, warning := range stats.Warnings {
+				r.Warnings = append(r.Warnings, "volume "+v.Name+": "+warning)
+			}
 			return err
 		})
 	}
@@ -138,6 +144,7 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	if _, err = io.Copy(io.Discard, index); err == nil {
 		err = json.NewDecoder(from).Decode(&got)
 	}
+	stats.Warnings = append(stats.Warnings, got.Warnings...)
 	switch {
 	case err != nil:
 		return stats, t.lost(err)
