@@ -155,6 +155,7 @@ func plan(in *input) *planner {
 		p.update()
 		p.restart()
 	}
+	p.handOverVolumes()
 	p.promote()
 	p.tidy()
 	return p

@@ -210,7 +210,7 @@ func compareStopCost(a, b *task) int {
 func (p *planner) promote() {
 	for _, s := range p.slots {
 		for _, t := range s.wanted() {
-			if t.NodeID == "" && t.DesiredState == swarm.TaskStateRunning && p.waitsForOld(s, t) {
+			if t.NodeID == "" && t.DesiredState == swarm.TaskStateRunning && (p.waitsForOld(s, t) || p.blockedByWriter(s, t)) {
 				// The node of the task that it replaces was down, and is back: both may get
 				// the same node.
 				t.edit().DesiredState = swarm.TaskStateReady
@@ -223,16 +223,21 @@ func (p *planner) promote() {
 				p.showBackoff(t)
 				continue
 			}
-			if p.waitsForLease(t) || p.waitsForOld(s, t) {
+			if p.waitsForLease(t) {
+				continue
+			}
+			p.showWriter(s, t)
+			if p.waitsForOld(s, t) {
 				continue
 			}
 			limit := p.service.Settings().StartTimeout
-			if p.blockedByOld(s, t) {
+			if p.blockedByOld(s, t) || p.blockedByWriter(s, t) {
 				if limit > 0 && t.StartBy == nil { // an update does not wait for room forever
 					t.edit().StartBy = new(p.now.Add(limit))
 				}
 				continue
 			}
+			t.markOneWriter(p.pin(t))
 			n := t.edit()
 			n.DesiredState, n.Leased = swarm.TaskStateRunning, p.exclusive && p.exclusiveTask(t)
 			if limit > 0 {

@@ -27,6 +27,8 @@ type pin struct {
 	why  string
 	// hold is set if tasks may get ready, but must not run. With prepare, those on the old home go on.
 	hold, prepare bool
+	// oneWriter has the names of the volumes that only one task may write at a time; see onewriter.go.
+	oneWriter []string
 }
 
 // pinOf returns what the volumes of a revision demand of the tasks in a slot.
@@ -45,6 +47,12 @@ func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p 
 		case vol.State != api.VolumeShared && !slices.Contains(p.volumes, vol):
 			p.add(v, vol)
 		}
+		if slices.Contains(p.volumes, vol) && writesAlone(s, m, vol) {
+			p.oneWriter = append(p.oneWriter, vol.Name)
+		}
+	}
+	if why := CanaryConflict(v, s); why != "" {
+		p.wait, p.why = true, why
 	}
 	if p.wait {
 		p.nodeID = ""
@@ -204,6 +212,7 @@ func (pl *placer) placeWithData(t *task, pin pin) (nodeID string, generic []swar
 // claim notes the volumes of a task that has got its node.
 func (pl *placer) claim(t *task, pin pin) {
 	t.edit().Volumes = pin.taskVolumes()
+	t.markOneWriter(pin)
 	for _, vol := range pin.volumes {
 		if vol.Home == "" && vol.Operation == nil {
 			homed := api.Clone(vol)

@@ -73,6 +73,7 @@ type loop struct {
 	dirty        map[*entry]struct{} // to be reconciled in this round
 	retries      map[*entry]struct{}
 	waits        map[*entry]time.Time // when to reconcile tasks that wait for a point in time
+	blocked      map[*entry]struct{}  // tasks that wait for another writer of their volume
 	offlineSince time.Time            // since when no manager is connected to this node; zero while one is
 	workQueues   map[action]*workQueue
 	actions      sync.WaitGroup
@@ -97,6 +98,7 @@ func newLoop(ctx context.Context, w *Worker) *loop {
 		Worker: w, ctx: ctx,
 		tasks: map[string]*entry{}, dirty: map[*entry]struct{}{}, retries: map[*entry]struct{}{},
 		waits:      map[*entry]time.Time{},
+		blocked:    map[*entry]struct{}{},
 		workQueues: newWorkQueues(w.cfg.Starts),
 		resyncAt:   time.Now().Add(resyncEvery),
 	}
@@ -271,6 +273,8 @@ func (l *loop) markAllDirty() {
 // reconcile does what can be done for every task that something changed for.
 func (l *loop) reconcile() {
 	now := time.Now()
+	maps.Copy(l.dirty, l.blocked) // any change may have ended their wait
+	clear(l.blocked)
 	es := make([]*entry, 0, len(l.dirty))
 	for e := range l.dirty {
 		es = append(es, e)
@@ -326,6 +330,8 @@ func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
 		// Without managers, containers that ran are restarted, and nothing else is
 		// begun: the state on disk may be long out of date.
 		e.queued = nothing
+	case do == start && l.waitsForWriter(e):
+		e.queued = nothing
 	case now.Before(e.retryAt):
 		l.retries[e] = struct{}{}
 	case !turn, l.workQueues[do].free == 0:
@@ -370,6 +376,7 @@ func (l *loop) forget(e *entry) {
 	delete(l.tasks, e.id)
 	delete(l.retries, e)
 	delete(l.waits, e)
+	delete(l.blocked, e)
 	if l.cfg.Leases != nil {
 		l.cfg.Leases.Release(e.id)
 	}

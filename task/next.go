@@ -175,6 +175,9 @@ func (s situation) observe(now time.Time) step {
 			return s.become(swarm.TaskStateRunning, "started", c.PortError, now)
 		case state == swarm.TaskStateRunning && s.otherProcess():
 			return s.become(state, s.status.Message, s.status.Err, now)
+		case api.WithImageVolumes(s.status.Message, c.ImageVolumes) != s.status.Message:
+			// An earlier release started the container, and did not report these.
+			return s.become(state, s.status.Message, s.status.Err, s.status.Timestamp)
 		default:
 			return s.observePorts()
 		}
@@ -313,6 +316,9 @@ func (s situation) become(state swarm.TaskState, message, err string, at time.Ti
 	}
 	if !api.Terminal(state) {
 		st.Message = api.WithWarning(message, brief(st.Warning))
+	}
+	if c := s.container; c != nil { // also after the end: a job has no running task between two runs
+		st.Message = api.WithImageVolumes(st.Message, c.ImageVolumes)
 	}
 	return step{status: &st}
 }

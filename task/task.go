@@ -109,6 +109,10 @@ type Container struct {
 	// nothing to look for. PortError names those that must accept connections and do not.
 	Listening *api.Listening
 	PortError string
+	// Writes has the names of the volumes that it mounts with write access.
+	Writes []string
+	// ImageVolumes are the image's volumes below its mount points.
+	ImageVolumes []api.ImageVolume
 	// Warning is what Create returned; "" if the container was found otherwise.
 	Warning string
 }

@@ -7,7 +7,9 @@ type Volume struct {
 	Dir string
 	// Driver is set if that keeps the data elsewhere; see api.DriverKeepsData.
 	Driver string
-	Labels map[string]string
+	// HostPath is set with Driver if the data is on this node; see api.VolumeHostPath.
+	HostPath string
+	Labels   map[string]string
 	// Prunable is set if "docker volume prune" removes the volume once no container has it.
 	Prunable bool
 }

@@ -222,7 +222,8 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if _, err := cli.API(); err != nil {
 		return err
 	}
-	if err := beforeDrain(ctx, cli, in); err != nil {
+	displaced, err := beforeDrain(ctx, cli, in)
+	if err != nil {
 		return err
 	}
 	node, err := change(ctx, cli, in.Args[0], func(n *swarm.NodeSpec) (bool, error) {
@@ -245,7 +246,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	fmt.Fprintln(cli.Out, in.Args[0])
 	if in.Bool("wait") {
-		return awaitDrain(ctx, cli, node)
+		return awaitDrain(ctx, cli, node, displaced)
 	}
 	return nil
 }

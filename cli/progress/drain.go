@@ -15,8 +15,9 @@ import (
 
 // Drain shows the progress of draining a node, as a block of lines for each change.
 type Drain struct {
-	out  io.Writer
-	last string
+	out     io.Writer
+	last    string
+	awaited []string // IDs of the services that ShowStarting has named
 }
 
 // NewDrain returns a Drain that writes to out.

@@ -203,6 +203,9 @@ func volumeNote(t swarm.Task) string {
 	if t.NodeID == "" && strings.HasPrefix(strings.TrimPrefix(t.Status.Err, "no suitable node ("), "volume ") {
 		return t.Status.Err
 	}
+	if strings.HasPrefix(t.Status.Err, api.OneWriterPrefix) {
+		return t.Status.Err
+	}
 	notes := strings.Split(api.Warning(t.Status), "; ")
 	return strings.Join(slices.DeleteFunc(notes, func(n string) bool { return !strings.HasPrefix(n, api.DataNotice) }), "; ")
 }

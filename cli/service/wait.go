@@ -58,7 +58,7 @@ func waitWith(ctx context.Context, cli *command.CLI, id, name string, quiet bool
 			}
 			if done {
 				if result == nil {
-					WarnOfPorts(ctx, cli, seen.Service)
+					WarnOfTasks(ctx, cli, seen.Service)
 				}
 				return withBeforeOutput(ctx, cli, seen.Service.UpdateStatus, result)
 			}
@@ -75,9 +75,10 @@ func waitWith(ctx context.Context, cli *command.CLI, id, name string, quiet bool
 	}
 }
 
-// WarnOfPorts says on which ports of a service no task listens. That is no failure: some programs never do.
-func WarnOfPorts(ctx context.Context, cli *command.CLI, s swarm.Service) {
-	if len(api.ClientPorts(&s.Spec)) == 0 {
+// WarnOfTasks says what only the running tasks of a service show: on which ports no task listens, and which
+// data is not in its volumes. That is no failure: some programs never listen, or store nothing there.
+func WarnOfTasks(ctx context.Context, cli *command.CLI, s swarm.Service) {
+	if len(api.ClientPorts(&s.Spec)) == 0 && !api.WritesMounts(&s.Spec) {
 		return
 	}
 	var e api.Explanation
@@ -85,7 +86,7 @@ func WarnOfPorts(ctx context.Context, cli *command.CLI, s swarm.Service) {
 		return // the service is as it should be, and the client may lack the right to ask
 	}
 	for _, note := range e.Notes {
-		if strings.HasPrefix(note, api.NotListening) {
+		if strings.HasPrefix(note, api.NotListening) || strings.HasPrefix(note, api.ImageVolumePrefix) {
 			cli.Warn([]string{fmt.Sprintf("service %s: %s", s.Spec.Name, note)})
 		}
 	}

@@ -247,7 +247,7 @@ func (c *previewConverter) volume(m *mount.Mount) {
 	}
 	labels := map[string]string{compose.LabelNamespace: c.stack.Name}
 	for label, value := range o.Labels {
-		if label == api.HomeLabel || !strings.HasPrefix(label, api.SettingPrefix) { // the others are for copies and backups
+		if label == api.HomeLabel || label == api.VolumeOverlapLabel || !strings.HasPrefix(label, api.SettingPrefix) { // the others are for copies and backups
 			labels[label] = value
 		}
 	}

@@ -144,7 +144,8 @@ func (r *rollback) read(ctx context.Context) (gone []swarm.Service, err error) {
 	return gone, err
 }
 
-// check returns what the cluster would refuse: rights, quotas, policies and ports may have changed since.
+// check returns what the cluster would refuse: rights, quotas, policies and ports may have changed since. It
+// prints the warnings, such as that a volume loses its replicas.
 func (r *rollback) check(ctx context.Context, gone []swarm.Service) error {
 	order, err := r.stack.Order()
 	if err != nil {
@@ -168,7 +169,15 @@ func (r *rollback) check(ctx context.Context, gone []swarm.Service) error {
 			err = errors.Join(err, fmt.Errorf("service %s: %s", wishes[i].Spec.Name, p.Refused))
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	for i, p := range previews {
+		for _, warning := range p.Warnings {
+			r.Warn([]string{fmt.Sprintf("service %s: %s", wishes[i].Spec.Name, warning)})
+		}
+	}
+	return nil
 }
 
 // restore has the cluster return a service to the release.

@@ -72,7 +72,7 @@ func (w *watch) run(ctx context.Context) error {
 		if w.finished() {
 			for _, f := range w.followers {
 				if f.code == 0 && f.applied.changed {
-					service.WarnOfPorts(ctx, w.deployment.CLI, swarm.Service{ID: f.id, Spec: f.service.Spec})
+					service.WarnOfTasks(ctx, w.deployment.CLI, swarm.Service{ID: f.id, Spec: f.service.Spec})
 				}
 			}
 			return w.report(ctx, false)

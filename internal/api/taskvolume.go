@@ -1,5 +1,7 @@
 package api
 
+import "fmt"
+
 // DataNotice begins the warning of a task that has started with earlier data.
 const DataNotice = "started with earlier data: "
 
@@ -16,4 +18,14 @@ type TaskVolume struct {
 	Identified bool         `json:",omitempty"`
 	// MayShrink is set if the volume may be empty although it had data; see ShrinkLabel.
 	MayShrink bool `json:",omitempty"`
+	// OneWriter is set if the task must not start while a task that it replaces may still write the volume.
+	OneWriter bool `json:",omitempty"`
+}
+
+// OneWriterPrefix begins the error text of a task that waits for the last writer of its volume to stop.
+const OneWriterPrefix = "one writer: "
+
+// WaitsForWriter returns that text.
+func WaitsForWriter(volume, taskID string) string {
+	return fmt.Sprintf("%swaits until task %.12s has stopped writing volume %s", OneWriterPrefix, taskID, volume)
 }

@@ -46,6 +46,8 @@ type Volume struct {
 	Bytes        uint64       `json:",omitempty"` // at the last copy or backup
 	Copies       []VolumeCopy `json:",omitempty"`
 	Former       []FormerHome `json:",omitempty"`
+	// HostPath is set in VolumeShared if the engine's volume is not shared, but local; see VolumeHostPath.
+	HostPath string `json:",omitempty"`
 	// Operation is the one under way, and Outcome how the last one ended.
 	Operation *VolumeOperation `json:",omitempty"`
 	Outcome   *VolumeOutcome   `json:",omitempty"`

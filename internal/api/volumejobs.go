@@ -10,6 +10,8 @@ type VolumeFacts struct {
 	Exists  bool   `json:",omitempty"`
 	HasData bool   `json:",omitempty"` // it is not empty
 	Driver  string `json:",omitempty"` // set if DriverKeepsData
+	// HostPath is set with Driver if the data is on the node; see VolumeHostPath.
+	HostPath string `json:",omitempty"`
 	// Labels are those of the engine's volume.
 	Labels map[string]string `json:",omitempty"`
 	// Others are the names of running containers with the volume that are no tasks.

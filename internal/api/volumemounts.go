@@ -16,6 +16,9 @@ type VolumeMount struct {
 	// PerSlot is set if each slot of the service has another name.
 	PerSlot bool
 	Driver  bool // see DriverKeepsData
+	// Local is set if the options of its driver name storage of the node: HostPath, or memory.
+	Local    bool
+	HostPath string // see VolumeHostPath
 	// Homeless is why the volume cannot have a home, whatever its labels say; "" if it can.
 	Homeless string
 }
@@ -27,6 +30,26 @@ func (m VolumeMount) Follows() bool {
 	}
 	s, _ := ReadVolumeSettings(m.Labels)
 	return !s.NoHome
+}
+
+// AllowsOverlap reports whether a task with this mount may start while the task that it replaces still writes the
+// volume. vol is the stored volume, or nil. The label of the mount counts until the volume has taken it over.
+func (m VolumeMount) AllowsOverlap(vol *Volume) bool {
+	if vol != nil && vol.SpecLabels[VolumeOverlapLabel] == m.Labels[VolumeOverlapLabel] {
+		return vol.Settings().Overlap
+	}
+	s, _ := ReadVolumeSettings(m.Labels)
+	return s.Overlap
+}
+
+// WrittenVolumes returns the names of the volumes that the task in a slot of a service mounts with write access.
+func WrittenVolumes(serviceID string, spec *swarm.ServiceSpec, slot int) (names []string) {
+	for _, m := range VolumeMounts(serviceID, spec, slot) {
+		if !m.ReadOnly {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 // VolumeMounts returns the named volumes that the task in a slot of a service mounts.
@@ -46,7 +69,7 @@ func VolumeMounts(serviceID string, spec *swarm.ServiceSpec, slot int) (out []Vo
 		if o := m.VolumeOptions; o != nil {
 			v.Labels = o.Labels
 			if d := o.DriverConfig; d != nil && DriverKeepsData(d.Name, d.Options) {
-				v.Driver, v.Homeless = true, "its driver says where its data is"
+				v.setDriver(d)
 			}
 		}
 		if Global(spec.Mode) && !v.Driver {
@@ -55,6 +78,19 @@ func VolumeMounts(serviceID string, spec *swarm.ServiceSpec, slot int) (out []Vo
 		out = append(out, v)
 	}
 	return out
+}
+
+// setDriver describes a volume whose driver or options say where its data is.
+func (m *VolumeMount) setDriver(d *mount.Driver) {
+	m.Driver, m.HostPath = true, VolumeHostPath(d.Name, d.Options)
+	switch {
+	case m.HostPath != "":
+		m.Local, m.Homeless = true, "its data is in "+m.HostPath+" on each node"
+	case d.Options["type"] == "tmpfs":
+		m.Local, m.Homeless = true, "its data is in the memory of each node"
+	default:
+		m.Homeless = "its driver says where its data is"
+	}
 }
 
 // fill sets the name in a slot. What it depends on shows when it is filled in for other tasks.

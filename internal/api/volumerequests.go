@@ -29,6 +29,8 @@ type VolumeStatus struct {
 	// Starting is set from the end of a move, failover or restore until a task runs with the data.
 	Starting  bool      `json:",omitempty"`
 	CreatedAt time.Time `json:",omitzero"`
+	// Warnings name data that users may expect in the volume, and that its replicas and backups do not have.
+	Warnings []string `json:",omitempty"`
 }
 
 // Values of VolumeStatus.State that need a user's attention.
@@ -69,7 +71,8 @@ type VolumeMove struct {
 	Node  string `json:",omitempty"` // "" for the best one
 	All   bool   `json:",omitempty"` // whatever has to move with them does
 	Limit uint64 `json:",omitempty"`
-	// Force lets a failover go on although the home is not lost.
+	// Force lets a failover go on although the home is not lost, and a move although it loses the data of
+	// an ImageVolume.
 	Force bool `json:",omitempty"`
 }
 

@@ -24,6 +24,8 @@ const (
 	AfterBackupLabel  = SettingPrefix + "backup.after"
 	ShrinkLabel       = SettingPrefix + "may-shrink"
 	TrashLabel        = SettingPrefix + "trash"
+	// VolumeOverlapLabel allows an old and a new task to write the volume at the same time.
+	VolumeOverlapLabel = SettingPrefix + "overlap"
 )
 
 // VolumeHomesLabel is the label of the cluster that says whether volumes get a home without asking for
@@ -59,6 +61,8 @@ type VolumeSettings struct {
 	Manual   bool
 	// NoPause lets containers go on while a copy or a backup reads the last changes.
 	NoPause bool
+	// Overlap lets a task start while the task that it replaces still writes the volume.
+	Overlap bool
 	// Before and After are shell commands that run in a task around a backup.
 	Before, After string
 	// MayShrink allows the volume to become empty or far smaller without a confirmation, like a queue or a cache.
@@ -68,7 +72,10 @@ type VolumeSettings struct {
 }
 
 func volumeLabels() []string {
-	return []string{HomeLabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel, BeforeBackupLabel, AfterBackupLabel, ShrinkLabel, TrashLabel}
+	return []string{
+		HomeLabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel,
+		BeforeBackupLabel, AfterBackupLabel, VolumeOverlapLabel, ShrinkLabel, TrashLabel,
+	}
 }
 
 // ReadVolumeSettings reads the labels of a volume. With an error, the others have been read all the same.
@@ -101,6 +108,12 @@ func (s *VolumeSettings) read(label, value string) (err error) {
 			s.Home, s.NoHome = s.Home || on, !on
 		}
 		return nil
+	case VolumeOverlapLabel:
+		s.Overlap, err = strconv.ParseBool(value)
+		if err != nil {
+			return errors.New("must be true or false")
+		}
+		return nil // it does not ask for a home
 	case CopiesLabel:
 		n, err := strconv.Atoi(value)
 		if err != nil || n < 1 || n > MaxCopies {

@@ -105,6 +105,7 @@ func Diagnose(f Facts) []Finding {
 		out.audit(m.Audit, f.Now)
 		out.backup(m.Backup, f.Now)
 		out.volumes(m.Volumes, f.Now)
+		out.unprotected(m.Unprotected)
 		out.receivers(m.Receivers)
 	}
 	return out

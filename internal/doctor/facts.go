@@ -90,6 +90,7 @@ type Member struct {
 	Audit       *AuditDelivery        // nil on a worker, and if the audit log is not sent on
 	Backup      Backup                // zero on a worker
 	Volumes     []api.VolumeStatus    // none on a worker
+	Unprotected []api.UnprotectedData // none on a worker
 	Receivers   []api.ReceiverSummary // of alerts; none on a worker
 	EngineDisk  *EngineDisk           // nil if it cannot be measured
 }

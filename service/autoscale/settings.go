@@ -57,6 +57,15 @@ func (s *Settings) Range(now time.Time) (r Range, label string) {
 	return s.always, api.AutoscaleLabel + "=" + s.always.String()
 }
 
+// Most returns the highest number of replicas that the service may have at any time.
+func (s *Settings) Most() int {
+	most := s.always.Max
+	for _, e := range s.schedule.entries {
+		most = max(most, e.replicas.Max)
+	}
+	return most
+}
+
 // Parse reads the autoscaler's settings among the labels of a service. It returns nil if
 // there are none.
 func Parse(labels map[string]string) (*Settings, error) {

@@ -136,7 +136,7 @@ func taskCondition(v *store.View, t *api.Task) (api.Condition, string) {
 			return api.Warned, warning
 		}
 		return api.Healthy, ""
-	case s.Err != "" && t.NodeID == "" && t.Failures == 0:
+	case s.Err != "" && t.NodeID == "" && t.Failures == 0, strings.HasPrefix(s.Err, api.OneWriterPrefix):
 		return api.Waiting, s.Err
 	case s.Err != "" || api.Terminal(s.State):
 		return api.Failing, taskReason(v, t).Why

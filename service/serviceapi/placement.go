@@ -34,6 +34,9 @@ func Warnings(ctx context.Context, c *control.Control, ref string) []string {
 	if s.Spec.TaskTemplate.Placement != nil {
 		out = slices.Concat(out, unmetConstraints(v, s), uselessPreferences(s))
 	}
+	if u := s.UpdateStatus; u != nil && u.State == swarm.UpdateStateRollbackStarted && s.Previous != nil {
+		out = append(out, volumeapi.LostProtection(s.ID, s.Previous, &s.Spec)...)
+	}
 	old := s.Previous
 	if s.Unchanged {
 		old = &s.Spec

@@ -51,6 +51,9 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		made := r.made[i]
 		out[i].Warnings, out[i].Volumes = notes[i], volumeapi.Describe(homed, cmp.Or(made.next, made.old), made.next == nil)
 		out[i].Warnings = append(out[i].Warnings, beforeWarnings(made.old, made.next)...)
+		if made.old != nil && made.next != nil {
+			out[i].Warnings = append(out[i].Warnings, volumeapi.LostProtection(made.old.ID, &made.old.Spec, &made.next.Spec)...)
+		}
 	}
 	return out, nil
 }

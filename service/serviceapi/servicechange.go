@@ -259,6 +259,9 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if s.Homes, err = volumeapi.Homes(&tx.View, s, old); err != nil {
 		return err
 	}
+	if err := volumeapi.CheckCanary(&tx.View, s, old); err != nil {
+		return err
+	}
 	if err := fillEndpoint(&tx.View, s, old, ch.answers.ports); err != nil {
 		return err
 	}

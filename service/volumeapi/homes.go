@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/service"
 	"shoal/service/volumes"
 )
 
@@ -47,11 +48,17 @@ func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 // suitsHome reports whether a volume gets a home without asking for it: one task writes it. Replicas that
 // mount the same name on several nodes, or only read it, rely on each node having its own.
 func suitsHome(spec *swarm.ServiceSpec, m api.VolumeMount) bool {
-	return !m.ReadOnly && spec.Mode.Replicated != nil && (m.PerSlot || !spreads(spec))
+	switch {
+	case m.ReadOnly:
+		return false
+	case spec.Mode.Replicated != nil:
+		return m.PerSlot || service.RunsOneTask(spec)
+	}
+	return service.RunsOneTask(spec) && service.Scheduled(spec) // each run continues with the data of the last one
 }
 
 func spreads(spec *swarm.ServiceSpec) bool {
-	return spec.Mode.Replicated != nil && (api.Replicas(spec.Mode) > 1 || spec.Labels[api.AutoscaleLabel] != "")
+	return spec.Mode.Replicated != nil && !service.RunsOneTask(spec)
 }
 
 // mayHaveHome returns why a volume that a service mounts cannot have a home.
@@ -97,11 +104,45 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s is also written by %s: they run on the same node, and at the same time", m.Name, strings.Join(others, ", ")))
 		}
 	}
-	return out
+	return slices.Concat(out, stopFirstWarnings(v, s), imageVolumeWarnings(v, s))
 }
 
-// Notes returns what can be done about the volumes of a service whose home is down.
-func Notes(v *store.View, s *api.Service) (out []string) {
+// stopFirstWarnings says that the start-first order of a service does not apply, because of its volumes.
+func stopFirstWarnings(v *store.View, s *api.Service) []string {
+	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
+	if !startsFirst(s.Spec.UpdateConfig) && !startsFirst(s.Spec.RollbackConfig) {
+		return nil
+	}
+	var out []string
+	for _, m := range service.OneWriterMounts(v, s) {
+		out = append(out, fmt.Sprintf("volume %s allows one writer at a time, so service %s uses stop-first instead of start-first: "+
+			"the old task stops when the new container is ready to start. If two writers are safe, give the volume the label %s=true",
+			m.Source, s.Spec.Name, api.VolumeOverlapLabel))
+	}
+	return slices.Compact(out)
+}
+
+// CheckCanary refuses a canary that would be a second writer of a volume. old is nil for a new service. A canary
+// that already has this conflict can still be changed; its new tasks wait.
+func CheckCanary(v *store.View, s, old *api.Service) error {
+	why := service.CanaryConflict(v, s)
+	if why == "" || old != nil && service.CanaryConflict(v, old) != "" {
+		return nil
+	}
+	return refuse("%s", why)
+}
+
+// Notes returns which data of a service does not follow its tasks, and what can be done about its volumes whose
+// home is down.
+func Notes(v *store.View, s *api.Service) []string {
+	out := imageVolumeWarnings(v, s)
+	if left := leftBehind(v, s); len(left) > 0 {
+		out = append(out, api.LeftBehindPrefix+strings.Join(left, ", "))
+	}
+	return append(out, downHomeNotes(v, s)...)
+}
+
+func downHomeNotes(v *store.View, s *api.Service) (out []string) {
 	if v.Volumes.Len() == 0 {
 		return nil
 	}

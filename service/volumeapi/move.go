@@ -13,6 +13,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/scheduler"
 	"shoal/service/volumes"
 )
 
@@ -31,10 +32,21 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	if to, err = nextHome(v, survey, g, m.Node); err != nil {
 		return api.Started{}, err
 	}
+	if err := refuseOtherTasks(v, survey, g, from, to); err != nil {
+		return api.Started{}, err
+	}
+	var lost []string
+	for _, s := range g.Users() {
+		lost = append(lost, imageVolumeWarnings(v, s)...)
+	}
+	if len(lost) > 0 && !m.Force {
+		return api.Started{}, refuse("moving volume %s would lose data: %s. \"shoal volume move --force\" moves the volume without that data", g[0].Name, lost[0])
+	}
 	if err := mayMove(ctx, c, survey, g, to); err != nil {
 		return api.Started{}, err
 	}
 	started := api.Started{ID: api.NewID(), Volumes: g.Names(), Node: survey.NodeName(to)}
+	started.Warnings = append(lost, leftByMove(v, g, survey.NodeName(from))...)
 	return started, update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		g, err := toMove(c, survey, m)
 		if err == nil && (g[0].Home != from || !slices.Equal(g.Names(), started.Volumes)) {
@@ -124,6 +136,29 @@ func refusals(v *store.View, g volumes.Group) func(nodeID string) string {
 		}
 		return ""
 	}
+}
+
+// refuseOtherTasks returns an error if a task on one of the nodes mounts a volume of the group without following
+// its home, as the task of a global service does. Nothing stops that task, so the data could not be exchanged.
+func refuseOtherTasks(v *store.View, survey *volumes.Survey, g volumes.Group, nodeIDs ...string) error {
+	for _, nodeID := range nodeIDs {
+		for t := range v.Tasks.By(store.ByNode, nodeID) {
+			r, ok := v.Revisions.Get(t.Revision)
+			if !ok || !scheduler.Wanted(t) || api.Terminal(t.Status.State) {
+				continue
+			}
+			for _, m := range api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot) {
+				i := slices.IndexFunc(g, func(u *volumes.Use) bool { return u.Name == m.Name })
+				if i < 0 || slices.Contains(g[i].Tasks, t) {
+					continue
+				}
+				why := cmp.Or(m.Homeless, "its mount has the label "+api.HomeLabel+"=false")
+				return refuse("volume %s is in use by service %s on node %s, which does not follow the volume because %s: run \"shoal service stop %[2]s\" first, and start it again afterwards",
+					m.Name, r.Spec.Name, survey.NodeName(nodeID), why)
+			}
+		}
+	}
+	return nil
 }
 
 // mayMove asks both nodes for what would make a move fail, or lose data.

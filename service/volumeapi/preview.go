@@ -41,7 +41,7 @@ func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View
 	return &next.View
 }
 
-// Describe says what becomes of each named volume of a service, in a state from Rehearse.
+// Describe says what becomes of each named volume and writable bind mount of a service, in a state from Rehearse.
 func Describe(v *store.View, s *api.Service, removed bool) (out []string) {
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
@@ -55,12 +55,21 @@ func Describe(v *store.View, s *api.Service, removed bool) (out []string) {
 			out = append(out, line)
 		}
 	}
+	if binds := bindMounts(s); len(binds) > 0 && !removed && mayChangeNode(v, s) {
+		for _, bind := range binds {
+			out = append(out, bind+": each node has its own, so a task that moves leaves its data behind")
+		}
+	}
 	return out
 }
 
 func fate(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) (text string) {
 	settings, _ := api.ReadVolumeSettings(m.Labels)
 	switch {
+	case hostPath(m, vol) != "" && !m.ReadOnly && mayChangeNode(v, s):
+		return "is " + hostPath(m, vol) + " on each node, so a task that moves leaves its data behind"
+	case hostPath(m, vol) != "":
+		return "is " + hostPath(m, vol) + " on each node"
 	case m.Homeless != "":
 		return "has no home, as " + m.Homeless
 	case settings.NoHome:

@@ -96,7 +96,10 @@ func markMissing(s *api.VolumeStatus, why string) {
 	s.Bytes = nil
 }
 
-const stateReady = "ready"
+const (
+	stateReady   = "ready"
+	statePerNode = "per node"
+)
 
 func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	settings := volumes.GroupOf(u).Settings()
@@ -121,6 +124,10 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		}
 	}
 	s.Backup = backupStatus(u.Backup)
+	s.Warnings = unprotectedWarnings(u)
+	if u.State == api.VolumeShared && u.HostPath != "" {
+		s.State, s.PerNode = statePerNode, true
+	}
 	switch op := u.Operation; {
 	case op != nil:
 		s.State, s.Operation = doing[op.Kind], &api.OperationStatus{ID: op.ID, Kind: op.Kind, Phase: op.Phase, Node: survey.NodeName(op.To)}
@@ -153,13 +160,19 @@ func perNode(v, all *store.View, survey *volumes.Survey) []api.VolumeStatus {
 			if _, stored := all.Volumes.One(store.ByName, m.Name); stored || survey.Volume(m.Name) != nil || slices.Contains(svc.Homes, m.Source) {
 				continue
 			}
-			s := api.VolumeStatus{Name: m.Source, Stack: m.Labels[api.StackLabel], Labels: m.Labels, PerNode: true, State: "per node", WantedCopies: 1}
-			if m.Driver {
+			s := api.VolumeStatus{Name: m.Source, Stack: m.Labels[api.StackLabel], Labels: m.Labels, PerNode: true, State: statePerNode, WantedCopies: 1}
+			if m.Driver && !m.Local {
 				s.State, s.PerNode = string(api.VolumeShared), false
 			}
 			s.Services = append(found[m.Source].Services, svc.Spec.Name)
 			slices.Sort(s.Services)
 			s.Services = slices.Compact(s.Services)
+			s.Warnings = found[m.Source].Warnings
+			for _, hidden := range imageVolumesOfService(v, svc) {
+				if warning := imageVolumeWarning(hidden); hidden.Mount == m.Name && !slices.Contains(s.Warnings, warning) {
+					s.Warnings = append(s.Warnings, warning)
+				}
+			}
 			found[m.Source] = s
 		}
 	}

@@ -35,6 +35,7 @@ type location struct {
 	Driver   string           // set if the volume needs no home
 	Problem  string           // why that cannot be decided
 	Conflict []api.FoundData  // see api.Volume
+	HostPath string           // see api.Volume
 }
 
 // locate finds the node with a volume's data, before its first task gets one.
@@ -83,7 +84,7 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 	}
 	v.State, v.Home, v.Created, v.Unverified = api.VolumeReady, at.Home, at.Created, false
 	if at.Driver != "" {
-		v.State = api.VolumeShared
+		v.State, v.HostPath = api.VolumeShared, at.HostPath
 	}
 }
 
@@ -144,7 +145,7 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 	var with []string
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		if f := facts[id]; f.Driver != "" {
-			return location{Driver: f.Driver}
+			return location{Driver: f.Driver, HostPath: f.HostPath}
 		} else if (f.HasData || f.Lost != "") && !u.isFormer(id) && (id == u.Home || !u.Data.Replaces(f.Data)) {
 			with = append(with, id)
 		}

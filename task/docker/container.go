@@ -311,7 +311,7 @@ func (e *Executor) do(ctx context.Context, f func(*client.Client) error) error {
 
 // observed converts an inspection to the worker's terms.
 func observed(in *container.InspectResponse) *task.Container {
-	c := &task.Container{ID: in.ID}
+	c := &task.Container{ID: in.ID, Writes: writtenVolumes(in.Mounts), ImageVolumes: imageVolumes(in)}
 	if in.Config != nil {
 		c.TaskID, c.StopSignal = in.Config.Labels[labelTaskID], in.Config.StopSignal
 	}

@@ -21,6 +21,7 @@ func volumeOf(v *volume.Volume) task.Volume {
 	out := task.Volume{Name: v.Name, Dir: v.Mountpoint, Labels: v.Labels, Prunable: len(v.Options) == 0}
 	if api.DriverKeepsData(v.Driver, v.Options) {
 		out.Driver = cmp.Or(v.Options["type"], v.Driver)
+		out.HostPath = api.VolumeHostPath(v.Driver, v.Options)
 	}
 	return out
 }

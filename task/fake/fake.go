@@ -213,6 +213,7 @@ func (e *Engine) Create(ctx context.Context, s *api.NodeState, a *api.Assignment
 		}
 	}
 	c := e.add(s.ClusterID, a.Task.ID, task.Created)
+	c.Writes = api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot)
 	c.gated = api.Exclusive(&a.Revision.Spec)
 	for _, n := range a.Task.Networks {
 		c.networks = append(c.networks, n.NetworkID)

@@ -104,7 +104,7 @@ func (a *Agent) inspectReplica(ctx context.Context, name string) (*api.ReplicaFa
 // facts returns what the files of a volume show.
 func (v local) facts() api.VolumeFacts {
 	if v.Driver != "" {
-		return api.VolumeFacts{Exists: true, Driver: v.Driver, Labels: v.Labels}
+		return api.VolumeFacts{Exists: true, Driver: v.Driver, HostPath: v.HostPath, Labels: v.Labels}
 	}
 	if v.left() {
 		return api.VolumeFacts{}

@@ -120,6 +120,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 			f.Backup = doctor.Backup{Last: cl.BackupAt, Every: clusterapi.BackupEvery(cl)}
 		}
 		f.Volumes, f.Receivers = volumeapi.In(n.Store.View()), alert.In(n.Store.View())
+		f.Unprotected = volumeapi.Unprotected(n.Store.View())
 		st := n.Cluster.Raft.Stats()
 		f.Raft = &doctor.Raft{State: st.State, Leader: st.LeaderID, Applied: st.AppliedIndex, Last: st.LastIndex}
 		for _, s := range st.Servers {

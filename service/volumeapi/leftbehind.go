@@ -1,0 +1,111 @@
+package volumeapi
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/service/scheduler"
+	"shoal/service/volumes"
+)
+
+// Bind mounts and volumes without a home belong to one node. A task that starts on another node does not find
+// their data.
+
+// leftBehind names the data that a task of a service would leave behind if it were replaced on another node.
+func leftBehind(v *store.View, s *api.Service) []string {
+	data := slices.Concat(hostData(v, s), volumesWithoutHome(v, s))
+	if len(data) == 0 || !mayChangeNode(v, s) {
+		return nil
+	}
+	return data
+}
+
+// hostData names the directories and devices of the host that a service writes.
+func hostData(v *store.View, s *api.Service) (out []string) {
+	out = bindMounts(s)
+	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+		vol, _ := v.Volumes.One(store.ByName, m.Name)
+		settings, _ := api.ReadVolumeSettings(m.Labels)
+		if at := hostPath(m, vol); !m.ReadOnly && !settings.NoHome && api.MayHoldData(at) {
+			out = append(out, fmt.Sprintf("volume %s (%s on the host)", m.Source, at))
+		}
+	}
+	return out
+}
+
+// bindMounts names the writable bind mounts of a service that may hold data.
+func bindMounts(s *api.Service) (out []string) {
+	for _, source := range api.WrittenBinds(&s.Spec) {
+		isDevice := strings.HasPrefix(source+"/", "/dev/")
+		if api.MayHoldData(source) && !isDevice {
+			out = append(out, "bind mount "+source)
+		}
+	}
+	return out
+}
+
+// hostPath returns the directory or device of the host that a volume stands for; "" if there is none. The
+// options are in the mount, or in the engine's volume if a user created that. vol may be nil.
+func hostPath(m api.VolumeMount, vol *api.Volume) string {
+	if m.HostPath == "" && vol != nil && vol.State == api.VolumeShared {
+		return vol.HostPath
+	}
+	return m.HostPath
+}
+
+// volumesWithoutHome names the volumes that would get a home in a new cluster, but have none. Their service is
+// older than that rule, or had several replicas when it was created.
+func volumesWithoutHome(v *store.View, s *api.Service) (out []string) {
+	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+		_, stored := v.Volumes.One(store.ByName, m.Name)
+		if !stored && m.Follows() && suitsHome(&s.Spec, m) && !slices.Contains(s.Homes, m.Source) {
+			out = append(out, fmt.Sprintf("volume %s (no home node)", m.Source))
+		}
+	}
+	return out
+}
+
+// mayChangeNode reports whether the cluster may replace a task of a service on another node. It does not if the
+// service is global, if a volume keeps it on its home node, or if only one node meets its constraints.
+func mayChangeNode(v *store.View, s *api.Service) bool {
+	if api.Global(s.Spec.Mode) || followsHome(v, s) {
+		return false
+	}
+	var constraints []scheduler.Constraint
+	if p := s.Spec.TaskTemplate.Placement; p != nil {
+		constraints, _ = scheduler.ParseConstraints(p.Constraints) // validated when the service was stored
+	}
+	allowed := 0
+	for n := range v.Nodes.All() {
+		if scheduler.Allow(constraints, n) {
+			allowed++
+		}
+		if allowed > 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// followsHome reports whether a service runs on the home node of one of its volumes.
+func followsHome(v *store.View, s *api.Service) bool {
+	return slices.ContainsFunc(api.VolumeMounts(s.ID, &s.Spec, 1), func(m api.VolumeMount) bool {
+		if vol, stored := v.Volumes.One(store.ByName, m.Name); stored {
+			return m.Follows() && vol.State != api.VolumeShared
+		}
+		return slices.Contains(s.Homes, m.Source)
+	})
+}
+
+// leftByMove returns a warning for the data that stays on the old home node when the services of a group move.
+func leftByMove(v *store.View, g volumes.Group, node string) (out []string) {
+	for _, s := range g.Users() {
+		for _, data := range slices.Concat(hostData(v, s), volumesWithoutHome(v, s)) {
+			out = append(out, fmt.Sprintf("service %s also writes %s: that data does not move, and stays on node %s", s.Spec.Name, data, node))
+		}
+	}
+	return out
+}

@@ -1,0 +1,55 @@
+package docker
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+
+	"shoal/internal/api"
+)
+
+// writtenVolumes returns the names of the volumes that a container mounts with write access.
+func writtenVolumes(mounts []container.MountPoint) (names []string) {
+	for _, m := range mounts {
+		if m.Type == mount.TypeVolume && m.RW {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// imageVolumes returns the anonymous volumes that the engine created for the image's VOLUME instructions
+// below a writable named volume or bind mount. Anonymous volumes that the service asks for are intended.
+func imageVolumes(in *container.InspectResponse) (all []api.ImageVolume) {
+	if in.HostConfig == nil {
+		return nil
+	}
+	for _, m := range in.Mounts {
+		if m.Type != mount.TypeVolume {
+			continue
+		}
+		at := path.Clean(m.Destination)
+		above, found := enclosingMount(in.HostConfig.Mounts, at)
+		if !found || path.Clean(above.Target) == at || above.Source == "" || above.ReadOnly {
+			continue
+		}
+		all = append(all, api.ImageVolume{Path: at, Mount: above.Source})
+	}
+	slices.SortFunc(all, func(a, b api.ImageVolume) int { return strings.Compare(a.Path, b.Path) })
+	return all
+}
+
+// enclosingMount returns the mount at a path, or else the nearest one above the path.
+func enclosingMount(mounts []mount.Mount, at string) (nearest mount.Mount, found bool) {
+	longest := 0
+	for _, m := range mounts {
+		target := path.Clean(m.Target)
+		if len(target) > longest && strings.HasPrefix(at+"/", target+"/") {
+			nearest, longest = m, len(target)
+		}
+	}
+	return nearest, longest > 0
+}
