@@ -1,0 +1,121 @@
+package task_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/task"
+	"shoal/task/fake"
+)
+
+// writer describes a task that mounts the volume "data".
+type writer struct {
+	id, service string
+	slot        int
+	desired     swarm.TaskState
+	alone       bool
+	readOnly    bool
+	oneOff      bool
+}
+
+func stateWith(writers ...writer) *api.NodeState {
+	s := &api.NodeState{ClusterID: cluster, Node: &api.Node{}, Tasks: map[string]*api.Assignment{}}
+	for _, w := range writers {
+		t := &api.Task{
+			Meta: api.Meta{ID: w.id}, ServiceID: w.service, Revision: w.id, Slot: w.slot, DesiredState: w.desired,
+			Status:  swarm.TaskStatus{State: swarm.TaskStateAssigned},
+			Volumes: []api.TaskVolume{{Name: "data", OneWriter: w.alone}},
+		}
+		if w.oneOff {
+			t.OneOff = &api.OneOff{Kind: api.OneOffRun}
+		}
+		r := &api.Revision{Meta: api.Meta{ID: w.id}}
+		r.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+			Image:  "x",
+			Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data", ReadOnly: w.readOnly}},
+		}
+		s.Tasks[w.id] = &api.Assignment{Task: t, Revision: r}
+	}
+	return s
+}
+
+func TestOneWriter(t *testing.T) {
+	const run, stop, remove, unlisted = swarm.TaskStateRunning, swarm.TaskStateShutdown, swarm.TaskStateRemove, swarm.TaskState("")
+	next := writer{id: "new", service: "db", slot: 1, desired: run, alone: true}
+	for name, c := range map[string]struct {
+		old     writer
+		others  []writer
+		overlap bool
+		waits   bool
+	}{
+		"same slot":            {old: writer{service: "db", slot: 1, desired: stop}, waits: true},
+		"scaled down":          {old: writer{service: "db", slot: 2, desired: remove}, waits: true},
+		"removed service":      {old: writer{service: "gone", slot: 1, desired: remove}, waits: true},
+		"stopped service":      {old: writer{service: "other", slot: 1, desired: stop}, waits: true},
+		"unknown to managers":  {old: writer{service: "gone", slot: 1, desired: unlisted}, waits: true},
+		"overlap allowed":      {old: writer{service: "db", slot: 1, desired: stop}, overlap: true},
+		"reader":               {old: writer{service: "gone", slot: 1, desired: remove, readOnly: true}},
+		"another replica":      {old: writer{service: "db", slot: 2, desired: run}},
+		"second service":       {old: writer{service: "other", slot: 1, desired: run}},
+		"one-off task":         {old: writer{service: "db", desired: run, oneOff: true}},
+		"second service's own": {old: writer{service: "other", slot: 1, desired: stop}, others: []writer{{id: "b", service: "other", slot: 1, desired: swarm.TaskStateReady}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, fake.Config{Stop: 10 * time.Second}, func(t *testing.T, _ *fake.Engine, m *managers, w *task.Worker) {
+				old, next := c.old, next
+				old.id, old.desired, next.alone = "old", run, !c.overlap
+				w.Set(stateWith(old))
+				settle()
+				all := append(c.others, next)
+				if old.desired = c.old.desired; old.desired != unlisted {
+					all = append(all, old)
+				}
+				w.Set(stateWith(all...))
+				pass(5 * time.Second)
+				if c.waits {
+					m.expect(t, "new", swarm.TaskStateReady, api.WaitsForWriter("data", "old"))
+					pass(6 * time.Second)
+				}
+				m.expect(t, "new", swarm.TaskStateRunning, "")
+			})
+		})
+	}
+}
+
+// Two tasks of a slot that are told to run at the same moment must not both start.
+func TestOneWriterAmongSimultaneousStarts(t *testing.T) {
+	scenario(t, fake.Config{Start: time.Second}, func(t *testing.T, e *fake.Engine, _ *managers, w *task.Worker) {
+		a := writer{id: "a", service: "db", slot: 1, desired: swarm.TaskStateRunning, alone: true}
+		b := a
+		b.id = "b"
+		w.Set(stateWith(a, b))
+		pass(time.Minute)
+		if started := e.Calls("Start"); len(started) != 1 {
+			t.Errorf("started %q", started)
+		}
+	})
+}
+
+func TestOneWriterAfterDaemonRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, m := fake.New(fake.Config{Stop: 10 * time.Second}), newManagers()
+		cfg := task.Config{Executor: e, Report: m.report}
+		w, end := run(t, cfg)
+		w.Set(stateWith(writer{id: "old", service: "gone", slot: 1, desired: swarm.TaskStateRunning}))
+		settle()
+		end()
+
+		w, end = run(t, cfg) // it has no saved state: only the engine knows the old task
+		defer end()
+		w.Set(stateWith(writer{id: "new", service: "db", slot: 1, desired: swarm.TaskStateRunning, alone: true}))
+		pass(5 * time.Second)
+		m.expect(t, "new", swarm.TaskStateReady, api.WaitsForWriter("data", "old"))
+		pass(6 * time.Second)
+		m.expect(t, "new", swarm.TaskStateRunning, "")
+	})
+}
