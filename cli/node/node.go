@@ -29,7 +29,7 @@ func Commands() []command.Spec {
 		flags.List("label-rm", "", "Remove a node label if exists"),
 		flags.Bool("move-volumes", "", "With --availability drain, first move the node's volumes to other nodes"),
 		flags.Text("role", "", `Role of the node ("worker", "manager")`),
-		flags.Bool("wait", "", "With --availability drain, wait until no task is left on the node"),
+		flags.Bool("wait", "", "With --availability drain, wait until the node is empty and its services run on other nodes"),
 	}
 	return []command.Spec{
 		{Name: "demote", Args: "NODE [NODE...]", Usage: "Demote one or more nodes from manager in the swarm", Arity: command.AtLeastOne, Run: runSetRole(swarm.NodeRoleWorker)},

@@ -23,7 +23,8 @@ import (
 // folderLabel marks the service of a stack that has no file.
 const folderLabel = "com.shoal.build.folder"
 
-// folderStack is the file that such a stack would have. A new version takes over only once it runs.
+// folderStack is the file that such a stack would have. A new version takes over only once it runs,
+// unless the service has a volume that allows one writer: the cluster then stops the old task first.
 const folderStack = `services:
   web:
     build: .

@@ -54,7 +54,8 @@ func explainService(c *control.Control, v *store.View, s *api.Service) (api.Expl
 			if t.Revision != s.Revision {
 				e.Outdated++
 			}
-			if warning := api.Warning(t.Status); warning != "" {
+			// The service's notes have the warnings about image volumes, once for all tasks.
+			if warning := api.Warning(t.Status); warning != "" && !strings.HasPrefix(warning, api.ImageVolumePrefix) {
 				r := taskReason(v, t)
 				e.Notes = append(e.Notes, fmt.Sprintf("%s runs on %s: %s", r.Name, r.Node, warning))
 			}

@@ -104,32 +104,7 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s is also written by %s: they run on the same node, and at the same time", m.Name, strings.Join(others, ", ")))
 		}
 	}
-	return slices.Concat(out, stopFirstWarnings(v, s), imageVolumeWarnings(v, s))
-}
-
-// stopFirstWarnings says that the start-first order of a service does not apply, because of its volumes.
-func stopFirstWarnings(v *store.View, s *api.Service) []string {
-	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
-	if !startsFirst(s.Spec.UpdateConfig) && !startsFirst(s.Spec.RollbackConfig) {
-		return nil
-	}
-	var out []string
-	for _, m := range service.OneWriterMounts(v, s) {
-		out = append(out, fmt.Sprintf("volume %s allows one writer at a time, so service %s uses stop-first instead of start-first: "+
-			"the old task stops when the new container is ready to start. If two writers are safe, give the volume the label %s=true",
-			m.Source, s.Spec.Name, api.VolumeOverlapLabel))
-	}
-	return slices.Compact(out)
-}
-
-// CheckCanary refuses a canary that would be a second writer of a volume. old is nil for a new service. A canary
-// that already has this conflict can still be changed; its new tasks wait.
-func CheckCanary(v *store.View, s, old *api.Service) error {
-	why := service.CanaryConflict(v, s)
-	if why == "" || old != nil && service.CanaryConflict(v, old) != "" {
-		return nil
-	}
-	return refuse("%s", why)
+	return slices.Concat(out, startFirstWarnings(v, s), imageVolumeWarnings(v, s))
 }
 
 // Notes returns which data of a service does not follow its tasks, and what can be done about its volumes whose

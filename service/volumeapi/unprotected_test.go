@@ -111,6 +111,8 @@ func TestStopFirstIsAnnounced(t *testing.T) {
 		"allowed":     {[]option{mounts("data", "shoal.overlap=true")}, ""},
 		"no home":     {[]option{mounts("data", "shoal.home=false", "shoal.overlap=false")}, ""},
 		"replicas":    {[]option{mounts("data", "shoal.home=true"), replicas(2)}, ""},
+		"bind mount":  {[]option{binds("/srv/a")}, "may write bind mount /srv/a at the same time"},
+		"socket":      {[]option{binds("/var/run/docker.sock")}, ""},
 	} {
 		w := newWorld(t)
 		previews, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{{Spec: controltest.Spec("db", append(c.spec, startFirst)...)}})

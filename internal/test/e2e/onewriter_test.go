@@ -1,0 +1,61 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"shoal/cli/command"
+	"shoal/internal/test/testbed"
+)
+
+// oneWriterStack has a service that logs its start and its exit in a volume, and takes a second to stop.
+const oneWriterStack = `services:
+  %s:
+    image: declares-volume:1
+    entrypoint: [sh, -c, 'trap "sleep 1; echo exit >>/data/log; exit" TERM; echo start >>/data/log; while :; do sleep 1 & wait; done']
+    environment: {RELEASE: "%d"}
+    volumes: [data:/data]
+    deploy:
+      update_config: {order: start-first, monitor: 300ms}
+      rollback_config: {monitor: 300ms}
+volumes:
+  data: {labels: {shoal.copies: "%[2]d"}}
+`
+
+// TestOneWriter: no two tasks write a volume at the same time, and commands say when data is at risk.
+func TestOneWriter(t *testing.T) {
+	t.Parallel()
+	h := swarmOf(t, 1, 0).Host(0)
+	testbed.Must(t, h.EngineDocker("create", "--name", "base", testbed.WebV1))
+	testbed.Must(t, h.EngineDocker("commit", "--change", "VOLUME /data/inner", "base", "declares-volume:1"))
+	file := filepath.Join(t.TempDir(), "stack.yml")
+	deploy := func(service string, release int) testbed.Result {
+		t.Helper()
+		if err := os.WriteFile(file, fmt.Appendf(nil, oneWriterStack, service, release), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		r := h.Shoal("stack", "deploy", "--prune", "--resolve-image", "never", "-c", file, "shop")
+		testbed.Must(t, r)
+		return r
+	}
+
+	contains(t, deploy("db", 1).Stderr, "the image's VOLUME /data/inner is not stored in shop_data")
+	contains(t, deploy("db", 2).Stderr, "uses stop-first instead of start-first")
+	rollback := h.Shoal("stack", "rollback", "shop")
+	testbed.Must(t, rollback)
+	contains(t, rollback.Stderr, "volume shop_data loses volume replicas")
+	deploy("renamed", 1)
+
+	drain := h.Shoal("node", "update", "--availability", "drain", "--wait", h.Name)
+	refused(t, drain, "service shop_renamed has no running task", "drained")
+	if drain.Code != command.ExitUnplaceable {
+		t.Errorf("the drain exited with code %d", drain.Code)
+	}
+	log, err := os.ReadFile(volumeFile(h, "shop_data", "log"))
+	if want := strings.Repeat("start\nexit\n", 4); err != nil || string(log) != want {
+		t.Errorf("the tasks logged %q, want %q; %v", log, want, err)
+	}
+}
