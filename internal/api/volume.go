@@ -31,6 +31,8 @@ type Volume struct {
 	Identified bool         `json:",omitempty"`
 	// Lost says why the home no longer has the data; "" if it has.
 	Lost string `json:",omitempty"`
+	// Prunable is what the home has last reported; see VolumeFacts.
+	Prunable bool `json:",omitempty"`
 	// Unverified is set while this record may be out of date, such as after a restore of the cluster. No task
 	// starts and no data is deleted until the nodes have reported what they have.
 	Unverified bool `json:",omitempty"`

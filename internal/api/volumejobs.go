@@ -19,6 +19,8 @@ type VolumeFacts struct {
 	Bytes  *uint64  `json:",omitempty"` // nil if it was not measured in time
 	// Data is the identity that is stored next to the data.
 	Data DataIdentity `json:",omitzero"`
+	// Prunable is set if "docker volume prune" removes the volume once no container has it.
+	Prunable bool `json:",omitempty"`
 	// Lost says why the volume no longer has the data that it had. Exists and HasData are then false.
 	Lost string `json:",omitempty"`
 	// Replica is set if the node has a replica of the volume.

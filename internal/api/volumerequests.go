@@ -18,6 +18,8 @@ type VolumeStatus struct {
 	Notice       string    `json:",omitempty"` // see Volume
 	Bytes        *uint64   `json:",omitempty"` // nil if unknown
 	FailedOverAt time.Time `json:",omitzero"`
+	// Prunable is set if "docker volume prune" on its home removes it while no container has it.
+	Prunable bool `json:",omitempty"`
 	// WantedCopies counts its home, too.
 	WantedCopies int
 	CopyEvery    time.Duration    `json:",omitempty"`

@@ -19,7 +19,8 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 		return started, control.Invalid("name one volume: those that are used with it go along")
 	}
 	v := c.View()
-	g, to, err := toFailOver(c, v, volumes.NewSurvey(v), m)
+	survey := volumes.NewSurvey(v)
+	g, to, err := toFailOver(c, v, survey, m)
 	if err != nil {
 		return started, err
 	}
@@ -28,6 +29,9 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 		return started, err
 	}
 	if err := hasReplicas(v, answers, g, to); err != nil {
+		return started, err
+	}
+	if err := refuseOtherTasks(v, survey, g, to); err != nil {
 		return started, err
 	}
 	started = api.Started{ID: api.NewID(), Volumes: g.Names(), Node: control.NodeName(v, to)}

@@ -107,6 +107,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		Name: u.Name, Stack: u.Labels[api.StackLabel], Labels: u.Labels, Services: names(u.Users), NodeID: u.Home, Node: survey.NodeName(u.Home),
 		State: cmp.Or(string(u.State), stateReady), Problem: u.Problem, Notice: u.Notice, FailedOverAt: u.FailedOverAt, WantedCopies: settings.Copies, Outcome: u.Outcome, Starting: u.Fresh, CreatedAt: u.CreatedAt,
 	}
+	s.Prunable = u.Prunable
 	if settings.Copies > 1 {
 		s.CopyEvery = settings.CopyEvery
 	}

@@ -180,6 +180,9 @@ func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
 	if loss != u.Lost {
 		u.Edit().Lost = loss
 	}
+	if f.Exists && f.Prunable != u.Prunable {
+		u.Edit().Prunable = f.Prunable
+	}
 	switch {
 	case !u.Identified || loss != "" || f.Data.ID == u.Data.ID || !p.identifies(u.Home):
 	case f.Data.IsZero(): // a user has put the data into a new volume

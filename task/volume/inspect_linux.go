@@ -113,7 +113,7 @@ func (v local) facts() api.VolumeFacts {
 	if loss != "" {
 		return api.VolumeFacts{Data: r.Data, Lost: loss}
 	}
-	return api.VolumeFacts{Exists: true, HasData: v.hasData(), Labels: v.Labels, Data: r.Data}
+	return api.VolumeFacts{Exists: true, HasData: v.hasData(), Labels: v.Labels, Data: r.Data, Prunable: v.Prunable}
 }
 
 // inventory returns the volumes whose data has an identity, the replicas and the trash. It takes one request
