@@ -147,7 +147,8 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.containers)) {
 		c := n.containers[id]
-		switch t, listed := v.Tasks.Get(id); {
+		t, listed := v.Tasks.Get(id)
+		switch listed := listed && t.NodeID == n.id; { // a restored cluster may not have placed the task yet
 		case c.running && (!listed || api.Terminal(t.Status.State) || !api.Before(t.DesiredState, swarm.TaskStateShutdown)):
 			return later(700*time.Millisecond, func() { n.end(c, swarm.TaskStateShutdown, "") })
 		case !listed:
@@ -183,7 +184,7 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 func (n *node) report(taskID string, status swarm.TaskStatus) {
 	n.w.edit(func(tx *store.Tx) error {
 		t, ok := tx.Tasks.Get(taskID)
-		if !ok || api.Terminal(t.Status.State) {
+		if !ok || t.NodeID != n.id || api.Terminal(t.Status.State) {
 			return nil
 		}
 		t = api.Clone(t)

@@ -169,7 +169,7 @@ func (c *chaos) end() {
 			w.change(name, restarted)
 		}
 	}
-	if len(c.volumes) < 2 || c.scales || c.lossless {
+	if len(c.volumes) < 2 || c.scales {
 		return
 	}
 	w.await("both volumes are on one node", func() bool {

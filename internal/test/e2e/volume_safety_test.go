@@ -1,0 +1,89 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+	"shoal/internal/test/testbed"
+)
+
+// TestVolumeSafety: a prune, a missing directory and a restore of the cluster cost no data.
+func TestVolumeSafety(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 2)
+	m, a, b := bed.Host(0), bed.Host(1), bed.Host(2)
+	db := newLedger(t, bed, map[string]string{"shoal.copies": "2", "shoal.copies.every": "1s"})
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "drain", "h1"))
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", "h3"))
+	db.deploy()
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "active", "h3"))
+	replicated := func(node string) {
+		t.Helper()
+		at := time.Now()
+		volumeIs(t, m, "shop_wal", func(s api.VolumeStatus) bool {
+			return len(s.Copies) == 1 && s.Copies[0].Node == node && s.Copies[0].At.After(at)
+		})
+	}
+
+	// The volumes of a stopped service survive a prune, and so do their replicas.
+	testbed.Must(t, m.Shoal("service", "stop", "shop_db"))
+	replicated("h3")
+	for _, h := range []*testbed.Host{a, b} {
+		testbed.Must(t, h.EngineDocker("container", "prune", "--force"))
+		if h.EngineDocker("volume", "prune", "--force", "--all").Err() != nil { // engines before API 1.42 always prune all
+			testbed.Must(t, h.EngineDocker("volume", "prune", "--force"))
+		}
+	}
+	contains(t, testbed.Must(t, a.EngineDocker("volume", "ls", "-q")), "shop_data", "shop_wal")
+	contains(t, testbed.Must(t, b.EngineDocker("volume", "ls", "-q")), "shoal-copy.shop_data", "shoal-copy.shop_wal")
+	if used := testbed.Must(t, m.Shoal("df", "--filter", "node=h2", "--format", "{{.Volumes}}")); strings.HasPrefix(used, "0B") {
+		t.Errorf("the volumes of h2 use %s", used)
+	}
+
+	// No task starts while the data is missing, and the replica keeps it.
+	dir := volumeFile(a, "shop_data", "")
+	db.must(os.Rename(dir, dir+".away"))
+	db.must(os.Mkdir(dir, 0o755))
+	testbed.Must(t, m.Shoal("service", "start", "--detach", "shop_db"))
+	volumeIs(t, m, "shop_data", func(s api.VolumeStatus) bool { return s.State == api.VolumeStateMissing })
+	contains(t, m.Shoal("doctor").Stdout, "volume shop_data is gone from its home h2", "replaced by an empty one")
+	if _, err := os.Stat(volumeFile(b, "shoal-copy.shop_data", "data/big")); err != nil || len(db.starts()) != 1 {
+		t.Fatalf("the replica: %v; starts: %+v", err, db.starts())
+	}
+	db.must(os.Remove(dir))
+	db.must(os.Rename(dir+".away", dir))
+	db.started(1)
+	replicated("h3")
+
+	// The cluster is restored to a time before a move, and the service continues with the newest data.
+	secret, file := filepath.Join(db.dir, "passphrase"), filepath.Join(db.dir, "cluster.backup")
+	db.must(os.WriteFile(secret, []byte("long enough for a test"), 0o600))
+	testbed.Must(t, m.Shoal("backup", "save", "--passphrase-file", secret, file))
+	testbed.Must(t, m.Shoal("volume", "move", "--all", "shop_data", "h3"))
+	db.started(2)
+	replicated("h2")
+	testbed.Must(t, m.Shoal("swarm", "leave", "--force"))
+	testbed.Must(t, m.Shoal("backup", "restore", "--passphrase-file", secret, file))
+	if s := db.started(3); s.node != "h3" {
+		t.Fatalf("after the restore: %+v", s)
+	}
+	db.writes()
+	db.lostNothing()
+
+	// A replica that is no longer needed goes to the trash, from which one command restores it.
+	replicated("h2")
+	testbed.Must(t, m.Shoal("volume", "update", "--label-add", "shoal.copies=1", "shop_data"))
+	inTrash := func() testbed.Result { return m.Shoal("volume", "ls", "--trash", "--quiet", "--filter", "name=shop_data") }
+	shown(t, inTrash, api.TrashPrefix+"shop_data.")
+	name := strings.TrimSpace(inTrash().Stdout)
+	contains(t, m.Shoal("volume", "ls").Stderr, "In the trash of h2", name)
+	refused(t, m.Shoal("volume", "undelete", name), "has data on node h3", "--force")
+	contains(t, testbed.Must(t, m.Shoal("volume", "undelete", "--to", "earlier", name)), "earlier: is on h2")
+	if info, err := os.Stat(volumeFile(a, "earlier", "big")); err != nil || info.Size() != 3000000 {
+		t.Errorf("after the undelete: %v, %v", info, err)
+	}
+}
