@@ -53,7 +53,9 @@ type Volume struct {
 	// Operation is the one under way, and Outcome how the last one ended.
 	Operation *VolumeOperation `json:",omitempty"`
 	Outcome   *VolumeOutcome   `json:",omitempty"`
-	Backup    *VolumeBackup    `json:",omitempty"` // nil if there has been none
+	Backup    *VolumeBackup    `json:",omitempty"` // of the default target; nil if there has been none
+	// OtherBackups are the records of further targets.
+	OtherBackups []VolumeBackup `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -172,6 +174,10 @@ type VolumeOperation struct {
 	TakeOver bool        `json:",omitempty"` // the target may be another cluster's
 	// Scheduled is set for a backup that the volume's plan asks for.
 	Scheduled bool `json:",omitempty"`
+	// ConfirmPrune is set for a backup with which a person accepts that the volume has less data, or other data.
+	ConfirmPrune bool `json:",omitempty"`
+	// Partial is set for a restore that may leave out damaged files.
+	Partial bool `json:",omitempty"`
 }
 
 // OperationKind is what an operation does.

@@ -83,6 +83,12 @@ type VolumeJob struct {
 	Source    string      `json:",omitempty"` // see VolumeOperation
 	Snapshot  string      `json:",omitempty"`
 	TakeOver  bool        `json:",omitempty"`
+	// ConfirmPrune and Partial are those of VolumeOperation.
+	ConfirmPrune bool `json:",omitempty"`
+	Partial      bool `json:",omitempty"`
+	// Remove has the IDs of the backups to remove, and RemoveLast allows that no whole backup remains.
+	Remove     []string `json:",omitempty"`
+	RemoveLast bool     `json:",omitempty"`
 }
 
 // JobVolume is a volume that a job is about.
@@ -98,16 +104,17 @@ type JobKind string
 
 // The kinds of jobs.
 const (
-	JobSend       JobKind = "send"        // bring the copy on another node up to date
-	JobActivate   JobKind = "activate"    // make a copy, or what was restored, the volume
-	JobDropCopy   JobKind = "drop-copy"   // delete a copy, or what was restored
-	JobKeepAsCopy JobKind = "keep"        // make the volume a copy
-	JobSetAside   JobKind = "set-aside"   // give the volume's data another name
-	JobDelete     JobKind = "delete"      // delete the volume
-	JobIdentify   JobKind = "identify"    // store the identity of the volume's data
-	JobBackup     JobKind = "backup"      // save the volume to a target
-	JobRestore    JobKind = "restore"     // restore a backup beside the volume
-	JobListBackup JobKind = "list-backup" // list what a target has of the volume
+	JobSend         JobKind = "send"          // bring the copy on another node up to date
+	JobActivate     JobKind = "activate"      // make a copy, or what was restored, the volume
+	JobDropCopy     JobKind = "drop-copy"     // delete a copy, or what was restored
+	JobKeepAsCopy   JobKind = "keep"          // make the volume a copy
+	JobSetAside     JobKind = "set-aside"     // give the volume's data another name
+	JobDelete       JobKind = "delete"        // delete the volume
+	JobBackup       JobKind = "backup"        // save the volume to a target
+	JobRestore      JobKind = "restore"       // restore a backup beside the volume
+	JobListBackup   JobKind = "list-backup"   // list what a target has of the volume
+	JobRemoveBackup JobKind = "remove-backup" // remove backups from a target
+	JobIdentify     JobKind = "identify"      // store the identity of the volume's data
 )
 
 // ShrunkMarker is part of the error of a transfer that was refused because the volume has shrunk.
@@ -132,4 +139,22 @@ type JobResult struct {
 	Warnings []string `json:",omitempty"`
 	// SSHHostKey is that of the target, which has to be the same from then on.
 	SSHHostKey string `json:",omitempty"`
+	// Repository is set by a job that has changed the backups. Older nodes do not set it.
+	Repository *RepositoryReport `json:",omitempty"`
+	// Missing says what a partial restore could not restore.
+	Missing string `json:",omitempty"`
+}
+
+// RepositoryReport is what a job has found and done at a backup target.
+type RepositoryReport struct {
+	ID      string
+	Storage BackupStorage `json:",omitempty"`
+	// Spelling is the index in BackupPlan.Spellings of the passphrase that opened the repository.
+	Spelling int `json:",omitempty"`
+	// Pruned is set if all backups and data that were to be removed are removed. PruneProblem is why that failed.
+	Pruned       bool     `json:",omitempty"`
+	PruneProblem string   `json:",omitempty"`
+	Shrunk       string   `json:",omitempty"` // see VolumeBackup
+	Removed      []string `json:",omitempty"` // IDs of backups
+	Freed        uint64   `json:",omitempty"` // bytes
 }

@@ -28,6 +28,7 @@ type VolumeStatus struct {
 	Operation    *OperationStatus `json:",omitempty"`
 	Outcome      *VolumeOutcome   `json:",omitempty"`
 	Backup       *BackupStatus    `json:",omitempty"`
+	Backups      []BackupStatus   `json:",omitempty"` // see AllBackups
 	// Starting is set from the end of a move, failover or restore until a task runs with the data.
 	Starting  bool      `json:",omitempty"`
 	CreatedAt time.Time `json:",omitzero"`
@@ -85,8 +86,9 @@ type VolumeChange struct {
 	// Home makes what a node has the volume's data; with Force, also if it has none.
 	Home  string `json:",omitempty"`
 	Force bool   `json:",omitempty"`
-	// NoSchedule ends the backups by a schedule.
-	NoSchedule bool `json:",omitempty"`
+	// NoSchedule ends the backups by a schedule: that of the target with the URL ScheduleTarget, or else all.
+	NoSchedule     bool   `json:",omitempty"`
+	ScheduleTarget string `json:",omitempty"`
 }
 
 // Started is the answer to a request that starts an operation.

@@ -66,13 +66,15 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 	if len(job.Volumes) == 0 {
 		return r, fmt.Errorf("job %s has no volume", job.Kind)
 	}
-	switch job.Kind { // these only read
+	switch job.Kind { // these do not change volumes
 	case api.JobSend:
 		return a.send(ctx, job, progress)
 	case api.JobBackup:
 		return a.backUp(ctx, job, progress)
 	case api.JobListBackup:
 		return a.listBackups(ctx, job)
+	case api.JobRemoveBackup:
+		return a.removeBackups(ctx, job)
 	}
 	for _, v := range job.Volumes { // sorted by name
 		var unlock func()

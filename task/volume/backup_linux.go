@@ -20,6 +20,9 @@ import (
 // versionFile is written beside what was restored, when that is whole.
 const versionFile = "version"
 
+// maxNamedFiles bounds the damaged files that the result of a restore names, because the cluster stores it.
+const maxNamedFiles = 10
+
 // open opens the backups of a volume at the target of a job. The caller must close the target.
 func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*backup.Repository, *target.Target, error) {
 	t := job.Backup.Target
@@ -34,9 +37,19 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 		return nil, nil, errors.Join(err, store.Close())
 	}
 	defer a.opening.release()
-	repository, err := backup.Open(ctx, store, backup.Options{
-		Volume: name, Passphrase: job.Backup.Passphrase, ClusterID: job.ClusterID, Write: job.Kind == api.JobBackup, TakeOver: job.TakeOver,
-	})
+	options := backup.Options{
+		Volume:     name,
+		Passphrase: job.Backup.Passphrase,
+		ClusterID:  job.ClusterID,
+		Write:      job.Kind == api.JobBackup || job.Kind == api.JobRemoveBackup,
+		MustExist:  job.Kind != api.JobBackup,
+		TakeOver:   job.TakeOver,
+	}
+	if spellings := job.Backup.Spellings; len(spellings) > 0 {
+		options.Passphrase = spellings[0]
+		options.OtherPassphrases = spellings[1:]
+	}
+	repository, err := backup.Open(ctx, store, options)
 	if errors.Is(err, backup.ErrOtherCluster) {
 		err = fmt.Errorf("%w; use another target or, if that swarm is gone, add --take-over", err)
 	}
@@ -47,24 +60,19 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 	return repository, store, nil
 }
 
-func snapshotOf(s backup.Snapshot) api.VolumeSnapshot {
-	return api.VolumeSnapshot{ID: s.ID, At: s.Time, Bytes: uint64(s.Bytes), Files: uint64(s.Files), Added: uint64(s.Added)}
-}
-
 func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
 	repository, store, err := a.open(ctx, job, job.Volumes[0].Name)
 	if err != nil {
 		return r, err
 	}
 	defer store.Close()
-	all, err := repository.Snapshots(ctx)
-	for _, s := range all {
-		r.Snapshots = append(r.Snapshots, snapshotOf(s))
-	}
+	list, err := repository.List(ctx)
+	r.Snapshots = list.DescribeAll()
 	return r, err
 }
 
-// backUp saves a volume. Old backups are removed only once the new one is complete, and verified if it is to be.
+// backUp saves a volume. Old backups are removed only once the new one is complete, and verified if it is
+// to be, unless the target has no room for it.
 func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	name := job.Volumes[0].Name
 	v, err := a.source(ctx, name)
@@ -90,16 +98,23 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 	if err != nil {
 		return r, err
 	}
-	if r.Warnings, err = a.between(ctx, commands, func() (err error) {
-		read.set()
-		saved, stats, err = repository.Backup(ctx, v.Dir, options)
-		return err
-	}); err != nil {
+	old := newRetention(repository, job)
+	lacksDump := job.Volumes[0].Labels[api.BeforeBackupLabel] != "" && len(commands) == 0
+	if lacksDump {
+		old.keep = 0
+	}
+	r.Warnings, err = a.between(ctx, commands, func() error {
+		return old.withRoom(ctx, func() (sent int64, err error) {
+			read.set()
+			saved, stats, err = repository.Backup(ctx, v.Dir, options)
+			return stats.Transferred, err
+		})
+	})
+	if err != nil {
 		return r, err
 	}
-	keep := job.Backup.Keep
-	if job.Volumes[0].Labels[api.BeforeBackupLabel] != "" && len(commands) == 0 {
-		keep, r.Warnings = 0, append(r.Warnings, "no task runs, so it lacks what "+api.BeforeBackupLabel+" writes, and no older backup was removed")
+	if lacksDump {
+		r.Warnings = append(r.Warnings, "no task runs, so it lacks what "+api.BeforeBackupLabel+" writes, and no older backup was removed")
 	}
 	for _, warning := range stats.Warnings {
 		a.Log.Warn("the target of a backup is damaged", zap.String("volume", name), zap.String("what", warning))
@@ -109,12 +124,19 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 			return r, fmt.Errorf("verify backup %s: %w", saved.ID, err)
 		}
 	}
-	if keep > 0 {
-		if _, err := repository.Prune(target.WithLimit(ctx, options.Limit), keep); err != nil {
-			a.Log.Warn("cannot remove old backups; the next backup tries again", zap.String("volume", name), zap.Error(err))
-		}
+	old.apply(ctx)
+	if problem := old.report.PruneProblem; problem != "" {
+		a.Log.Warn("cannot remove old backups", zap.String("volume", name), zap.String("error", problem))
 	}
-	r.Snapshots, r.Age, r.Paused, r.SSHHostKey = []api.VolumeSnapshot{snapshotOf(saved)}, read.age(), stats.Pause, store.HostKey()
+	if job.Backup.IsDirectory() {
+		old.report.Storage = storageOf(job.Backup.Target.URL, v.Dir)
+	}
+	r.Warnings = append(r.Warnings, old.warnings...)
+	r.Repository = &old.report
+	r.Snapshots = []api.VolumeSnapshot{backup.Listing{}.Describe(saved)}
+	r.Age = read.age()
+	r.Paused = stats.Pause
+	r.SSHHostKey = store.HostKey()
 	return r, nil
 }
 
@@ -142,12 +164,23 @@ func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic
 	if err := os.Mkdir(data, 0o700); err != nil {
 		return r, err
 	}
-	from, _, err := repository.Restore(ctx, cmp.Or(job.Snapshot, backup.Latest), data, backup.ReadOptions{
-		Limit: int64(job.Limit), Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
+	// The list only adds a warning, so another backup that cannot be read must not prevent the restore.
+	list, err := repository.List(ctx)
+	if err != nil {
+		a.Log.Warn("cannot compare the backup with earlier ones", zap.String("volume", job.Source), zap.Error(err))
+	}
+	from, stats, err := repository.Restore(ctx, cmp.Or(job.Snapshot, backup.Latest), data, backup.ReadOptions{
+		Limit:    int64(job.Limit),
+		Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
+		Partial:  job.Partial,
 	})
+	if errors.Is(err, backup.ErrPartlyReadable) {
+		return r, fmt.Errorf("%w; add --partial to restore the rest, or choose another backup with --backup", err)
+	}
 	if err != nil {
 		return r, err
 	}
-	r.Snapshots = []api.VolumeSnapshot{snapshotOf(from)}
+	r.Snapshots = []api.VolumeSnapshot{list.Describe(from)}
+	r.Missing = stats.Damage.Summary(maxNamedFiles)
 	return r, atomicfile.Write(filepath.Join(to.Dir, versionFile), []byte(job.Version), 0o600)
 }

@@ -86,15 +86,15 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 // loadParent chooses the new ID, and returns the files of the last snapshot. It leaves out extents
 // whose chunks are lost or avoided, so that they are read and sent again.
 func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
-	ids, _, err := b.snapshotIDs(ctx)
+	names, err := b.listSnapshotFolder(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if len(ids) == 0 {
+	if len(names.ids) == 0 {
 		b.record.ID = "1-" + randomName(idRandomSize)
 		return nil, nil
 	}
-	last := ids[len(ids)-1]
+	last := names.ids[len(names.ids)-1]
 	b.record.ID = fmt.Sprint(sequence(last)+1, "-", randomName(idRandomSize))
 	var m manifest
 	parent, err := b.readRecord(ctx, last)

@@ -35,6 +35,7 @@ func TestSnapshotIsTheTreeDuringThePause(t *testing.T) {
 				return func() error { treetest.Mutate(t, src); return nil }, nil
 			}})
 			must(t, err, os.RemoveAll(dst), os.Mkdir(dst, 0o700))
+			must(t, r.Confirm(t.Context())) // the random changes may have emptied the tree
 			_, pruneErr := r.Prune(t.Context(), 1)
 			_, _, err = r.Restore(t.Context(), s.ID, dst, ReadOptions{})
 			must(t, pruneErr, err)

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -54,16 +55,28 @@ func (x *index) planReads(ids []chunkID) (reads []read, missing []chunkID) {
 	return reads, missing
 }
 
+// isLost reports whether the error of a read means that the object is missing, or is on a bad sector.
+func isLost(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) }
+
 // damage is the error of a download that did not get all chunks.
 type damage struct {
 	lost  []chunkID
 	packs []string // that have lost chunks; the others are in no pack
 	from  string   // the folder of packs
+	// unmarked says why a damaged pack did not get its mark.
+	unmarked error
 }
 
 func (d *damage) Unwrap() error { return ErrDamaged }
 
 func (d *damage) Error() string {
+	if d.unmarked != nil {
+		return fmt.Sprintf("%s, and later backups may still use it: %v", d.describe(), d.unmarked)
+	}
+	return d.describe()
+}
+
+func (d *damage) describe() string {
 	switch len(d.packs) {
 	case 0:
 		return fmt.Sprintf("%s: a pack is missing from %s, or has no readable table", ErrDamaged, d.from)
@@ -84,7 +97,7 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 	for _, read := range reads {
 		group.Go(func() error {
 			data, err := r.store.Get(groupCtx, read.pack.path(), int64(read.offset), int64(read.length))
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err != nil && !isLost(err) {
 				return err
 			}
 			m.add(0, len(data))
@@ -104,15 +117,15 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 		})
 	}
 	err := group.Wait()
+	var unmarked error
 	for _, p := range bad {
-		if p.avoid = true; r.isOurs {
-			if markErr := r.markAvoided(ctx, p); markErr != nil {
-				err = cmp.Or(err, r.damaged(p.path(), "has wrong data, and later backups may still use it: "+markErr.Error()))
-			}
+		p.avoid = true
+		if r.isOurs {
+			unmarked = cmp.Or(unmarked, r.markAvoided(ctx, p))
 		}
 	}
 	if err == nil && len(lost) > 0 {
-		return &damage{lost, slices.Sorted(maps.Keys(bad)), r.store.path(packFolder)}
+		return &damage{lost: lost, packs: slices.Sorted(maps.Keys(bad)), from: r.store.path(packFolder), unmarked: unmarked}
 	}
 	return err
 }

@@ -3,8 +3,6 @@ package backup
 import (
 	"context"
 	"encoding/binary"
-	"errors"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -128,7 +126,7 @@ func (x *index) locate() {
 func (r *Repository) readIndexFile(ctx context.Context, o target.Object, packs map[string]*pack) (indexFile, error) {
 	f := indexFile{Object: o}
 	sealed, err := r.store.Get(ctx, f.path(), 0, maxObject)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !isLost(err) {
 		return f, err
 	}
 	plain, err := r.keys.open(f.path(), sealed)

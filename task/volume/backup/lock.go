@@ -34,7 +34,7 @@ type lock struct {
 // lock takes a lock of a kind, and breaks those of Prune. The caller releases it.
 func (r *Repository) lock(ctx context.Context, kind string) (*lock, error) {
 	l := &lock{store: r.store, name: kind + randomName(nameSize), stop: func() {}}
-	err := r.store.Put(ctx, path.Join(lockFolder, l.name), nil)
+	err := r.putMark(ctx, path.Join(lockFolder, l.name))
 	if err == nil {
 		err = l.breakPruneLocks(ctx)
 	}
@@ -46,6 +46,19 @@ func (r *Repository) lock(ctx context.Context, kind string) (*lock, error) {
 		l.startHeartbeats(ctx)
 	}
 	return l, nil
+}
+
+// checkRemoval returns an error if the target refuses to remove objects. Prune must not take its lock
+// there: a lock that cannot be broken would make all later backups fail.
+func (r *Repository) checkRemoval(ctx context.Context) error {
+	name := path.Join(lockFolder, "probe")
+	if err := r.putMark(ctx, name); err != nil {
+		return err
+	}
+	if err := r.store.Delete(ctx, name); err != nil {
+		return fmt.Errorf("the target does not allow removals: %w", err)
+	}
+	return nil
 }
 
 func (l *lock) startHeartbeats(ctx context.Context) {

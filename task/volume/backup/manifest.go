@@ -43,20 +43,32 @@ func (m manifest) encode() (b []byte) {
 	return b
 }
 
+// decodeManifest decodes entries. After an error, it returns the entries before the invalid one.
 func decodeManifest(data []byte, files int) (manifest, error) {
 	m := manifest{files: make([]tree.File, 0, files+1)}
-	for d := (tree.Decoder{Rest: data}); len(d.Rest) > 0; {
-		f := tree.File{Entry: d.Entry(), Stamp: d.Stamp(), Extents: d.Extents()}
-		if d.Err != nil {
-			return m, d.Err
+	for len(data) > 0 {
+		f, chunks, rest, err := decodeFile(data)
+		if err != nil {
+			return m, err
 		}
-		size := len(f.Extents) * len(chunkID{})
-		if size > len(d.Rest) {
-			return m, fmt.Errorf("%q lacks chunks", f.Path)
-		}
-		m.files, m.chunks, d.Rest = append(m.files, f), append(m.chunks, splitIDs(d.Rest[:size])...), d.Rest[size:]
+		m.files = append(m.files, f)
+		m.chunks = append(m.chunks, chunks...)
+		data = rest
 	}
 	return m, nil
+}
+
+func decodeFile(data []byte) (f tree.File, chunks []chunkID, rest []byte, _ error) {
+	d := tree.Decoder{Rest: data}
+	f = tree.File{Entry: d.Entry(), Stamp: d.Stamp(), Extents: d.Extents()}
+	if d.Err != nil {
+		return f, nil, nil, d.Err
+	}
+	size := len(f.Extents) * len(chunkID{})
+	if size > len(d.Rest) {
+		return f, nil, nil, fmt.Errorf("%q lacks chunks", f.Path)
+	}
+	return f, splitIDs(d.Rest[:size]), d.Rest[size:], nil
 }
 
 func appendIDs(b []byte, ids []chunkID) []byte {
@@ -73,6 +85,7 @@ func splitIDs(b []byte) (ids []chunkID) {
 	return ids
 }
 
+// readManifest reads the files of a snapshot. With ErrDamaged, it also returns the entries that are still readable.
 func (r *Repository) readManifest(ctx context.Context, x *index, s record) (manifest, error) {
 	ids := splitIDs(s.Manifest)
 	parts := make([][]byte, len(ids))
@@ -85,7 +98,7 @@ func (r *Repository) readManifest(ctx context.Context, x *index, s record) (mani
 		return nil
 	})
 	if err != nil {
-		return manifest{}, fmt.Errorf("read the list of files of backup %s: %w", s.ID, err)
+		return salvageManifest(parts, x), fmt.Errorf("read the list of files of backup %s: %w", s.ID, err)
 	}
 	m, err := decodeManifest(slices.Concat(parts...), s.Files)
 	if err != nil {

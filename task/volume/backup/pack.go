@@ -3,8 +3,6 @@ package backup
 import (
 	"context"
 	"encoding/binary"
-	"errors"
-	"io/fs"
 	"path"
 )
 
@@ -61,7 +59,7 @@ func (r *Repository) readTable(ctx context.Context, p *pack) error {
 	const usual = 4 << 10 // enough for a pack of large chunks, which saves a request
 	for want := min(usual, p.size); want >= 4 && want <= min(p.size, maxObject); {
 		tail, err := r.store.Get(ctx, p.path(), p.size-want, want)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err != nil && !isLost(err) {
 			return err
 		}
 		if int64(len(tail)) != want {
@@ -79,5 +77,5 @@ func (r *Repository) readTable(ctx context.Context, p *pack) error {
 
 // markAvoided tells all later backups not to need a pack.
 func (r *Repository) markAvoided(ctx context.Context, p *pack) error {
-	return r.store.Put(ctx, path.Join(avoidFolder, p.name), nil)
+	return r.putMark(ctx, path.Join(avoidFolder, p.name))
 }

@@ -20,12 +20,49 @@ type Pruned struct {
 
 // Prune removes the snapshots before the last keep whole ones, and then the data that no snapshot
 // needs. While a backup or restore runs, or if it cannot read what a remaining snapshot needs, it
-// does only the former, and returns ErrBusy or ErrDamaged. target.WithLimit limits it.
+// does only the former, and returns ErrBusy or ErrDamaged. While a snapshot is suspiciously small,
+// it removes nothing, and returns a *ShrinkError. target.WithLimit limits it.
 func (r *Repository) Prune(ctx context.Context, keep int) (Pruned, error) {
+	return r.pruneBefore(ctx, keep, "")
+}
+
+// pruneBefore is like Prune, but also keeps the snapshot with the ID oldest, if any, and all after it.
+func (r *Repository) pruneBefore(ctx context.Context, keep int, oldest string) (Pruned, error) {
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("cannot keep %d backups: keep at least 1", keep)
 	}
+	return r.prune(ctx, func(c *pruner, names snapshotNames) ([]string, error) {
+		list, err := r.readListing(ctx, names)
+		if err != nil {
+			return nil, err
+		}
+		if len(list.Shrinks) > 0 {
+			return nil, list.Shrinks[0]
+		}
+		expired := names.ids
+		for len(expired) > 0 && (keep > 0 || slices.Contains(expired, oldest)) {
+			last := len(expired) - 1
+			isWhole, err := c.keep(ctx, expired[last])
+			if err != nil {
+				return nil, err
+			}
+			if isWhole {
+				keep--
+			}
+			expired = expired[:last]
+		}
+		return expired, nil
+	})
+}
+
+// chooser returns the IDs of the snapshots to remove. It must call pruner.keep for all others.
+type chooser func(*pruner, snapshotNames) ([]string, error)
+
+func (r *Repository) prune(ctx context.Context, choose chooser) (Pruned, error) {
 	if err := r.mayWrite(ctx); err != nil {
+		return Pruned{}, err
+	}
+	if err := r.checkRemoval(ctx); err != nil {
 		return Pruned{}, err
 	}
 	l, err := r.lock(ctx, pruneLock)
@@ -34,54 +71,68 @@ func (r *Repository) Prune(ctx context.Context, keep int) (Pruned, error) {
 	}
 	defer l.release(ctx)
 	c := pruner{Repository: r, lock: l, needed: map[chunkID]bool{}}
-	if err = c.run(ctx, keep); errors.Is(err, ErrDamaged) {
+	if err = c.run(ctx, choose); errors.Is(err, ErrDamaged) {
 		err = cmp.Or(l.check(ctx), err) // what seems missing, another Prune may have moved
 	}
 	c.done.Freed = max(c.done.Freed, 0)
 	return c.done, err
 }
 
-// pruner is one run of Prune.
+// pruner is one run of Prune or Remove.
 type pruner struct {
 	*Repository
-	lock   *lock
-	index  *index
-	needed map[chunkID]bool
-	done   Pruned
+	lock     *lock
+	index    *index
+	needed   map[chunkID]bool
+	obstacle error // why only records may be removed, and no data
+	done     Pruned
 }
 
-func (c *pruner) run(ctx context.Context, keep int) error {
-	obstacle := c.lock.exclude(ctx)
-	if obstacle != nil && !errors.Is(obstacle, ErrBusy) {
-		return obstacle
+func (c *pruner) run(ctx context.Context, choose chooser) error {
+	c.obstacle = c.lock.exclude(ctx)
+	if c.obstacle != nil && !errors.Is(c.obstacle, ErrBusy) {
+		return c.obstacle
 	}
-	ids, litter, err := c.snapshotIDs(ctx)
+	names, err := c.listSnapshotFolder(ctx)
 	if err != nil {
 		return err
 	}
-	if c.index, err = c.loadIndex(ctx); err != nil {
+	c.index, err = c.loadIndex(ctx)
+	if err != nil {
 		return err
 	}
-	for ; len(ids) > 0 && keep > 0; ids = ids[:len(ids)-1] {
-		switch whole, err := c.need(ctx, ids[len(ids)-1]); {
-		case whole:
-			keep--
-		case errors.Is(err, ErrDamaged):
-			obstacle = cmp.Or(obstacle, fmt.Errorf("unused data stays until a damaged backup expires: %w", err))
-		case err != nil && !errors.Is(err, ErrNoSnapshot): // or another Prune removed it
-			return err
-		}
+	removed, err := choose(c, names)
+	if err != nil {
+		return err
 	}
-	for _, id := range ids {
+	for _, id := range removed {
 		if err := c.store.Delete(ctx, snapshotPath(id)); err != nil {
 			return err
 		}
 		c.done.Snapshots = append(c.done.Snapshots, id)
 	}
-	if obstacle != nil {
-		return obstacle
+	if c.obstacle != nil {
+		return c.obstacle
 	}
-	return c.removeData(ctx, append(litter, c.index.litter...))
+	litter := slices.Concat(names.litter, c.index.litter)
+	for _, id := range names.confirmed {
+		if slices.Contains(removed, id) || !slices.Contains(names.ids, id) {
+			litter = append(litter, snapshotPath(id+confirmedSuffix))
+		}
+	}
+	return c.removeData(ctx, litter)
+}
+
+// keep protects the data of a snapshot that stays, and reports whether the snapshot is whole.
+func (c *pruner) keep(ctx context.Context, id string) (bool, error) {
+	isWhole, err := c.need(ctx, id)
+	switch {
+	case errors.Is(err, ErrDamaged):
+		c.obstacle = cmp.Or(c.obstacle, fmt.Errorf("unused data stays until the damaged backup %s expires or is removed: %w", id, err))
+	case err != nil && !errors.Is(err, ErrNoSnapshot): // ErrNoSnapshot means that another Prune removed it.
+		return false, err
+	}
+	return isWhole, nil
 }
 
 // need notes the chunks of a snapshot that stays, and reports whether none is missing or avoided.
@@ -102,7 +153,7 @@ func (c *pruner) need(ctx context.Context, id string) (whole bool, _ error) {
 }
 
 func (c *pruner) removeData(ctx context.Context, litter []string) error {
-	unused, sparse, moved := c.index.planPrune(c.needed)
+	unused, sparse := c.index.planPrune(c.needed)
 	// Removing comes before copying, which may need the space.
 	if err := c.removePacks(ctx, unused); err != nil {
 		return err
@@ -111,20 +162,54 @@ func (c *pruner) removeData(ctx context.Context, litter []string) error {
 	if err := c.store.deleteAll(ctx, litter); err != nil {
 		return err
 	}
-	u := c.newUploader(ctx, &meter{})
-	if err := u.finish(c.download(u.ctx, c.index, moved, &meter{}, u.add)); err != nil {
-		return err
-	}
-	c.index.packs, c.done.Freed = append(c.index.packs, u.packs...), c.done.Freed-u.meter.stats.Transferred
-	if err := c.removePacks(ctx, sparse); err != nil {
-		return err
+	for len(sparse) > 0 {
+		n := batchSize(sparse, c.done.Freed)
+		if err := c.repack(ctx, sparse[:n]); err != nil {
+			return err
+		}
+		sparse = sparse[n:]
 	}
 	return c.rewriteIndex(ctx)
 }
 
-// planPrune returns the packs without needed chunks, those that are less than half used, and the
-// needed chunks of the latter.
-func (x *index) planPrune(needed map[chunkID]bool) (unused, sparse []*pack, moved []chunkID) {
+// sparsePack is a pack that is less than half used.
+type sparsePack struct {
+	*pack
+	needed []chunkID
+	used   int64 // bytes
+}
+
+// batchSize returns how many packs to copy before they are removed: as many as fit into the space
+// that was freed so far, and at least one. A full target has no other space.
+func batchSize(sparse []sparsePack, freed int64) int {
+	for i, p := range sparse {
+		freed -= p.used
+		if freed < 0 {
+			return max(i, 1)
+		}
+	}
+	return len(sparse)
+}
+
+// repack copies the needed chunks of packs into new packs, and removes the old packs.
+func (c *pruner) repack(ctx context.Context, sparse []sparsePack) error {
+	var old []*pack
+	var moved []chunkID
+	for _, p := range sparse {
+		old = append(old, p.pack)
+		moved = append(moved, p.needed...)
+	}
+	u := c.newUploader(ctx, &meter{})
+	if err := u.finish(c.download(u.ctx, c.index, moved, &meter{}, u.add)); err != nil {
+		return fmt.Errorf("copy the data that is still needed out of mostly unused packs: %w", err)
+	}
+	c.index.packs = append(c.index.packs, u.packs...)
+	c.done.Freed -= u.meter.stats.Transferred
+	return c.removePacks(ctx, old)
+}
+
+// planPrune returns the packs without needed chunks, and the sparse packs, the least used first.
+func (x *index) planPrune(needed map[chunkID]bool) (unused []*pack, sparse []sparsePack) {
 	complete := true
 	for id := range needed {
 		complete = complete && x.chunks[id].pack != nil
@@ -142,10 +227,11 @@ func (x *index) planPrune(needed map[chunkID]bool) (unused, sparse []*pack, move
 		case used == 0:
 			unused = append(unused, p)
 		case used < all/2 && !p.avoid:
-			sparse, moved = append(sparse, p), append(moved, ids...)
+			sparse = append(sparse, sparsePack{p, ids, int64(used)})
 		}
 	}
-	return unused, sparse, moved
+	slices.SortStableFunc(sparse, func(a, b sparsePack) int { return cmp.Compare(a.used, b.used) })
+	return unused, sparse
 }
 
 // removePacks marks packs, checks the lock, and then removes them. A backup that begins after the
@@ -180,7 +266,8 @@ func (c *pruner) rewriteIndex(ctx context.Context) error {
 		}
 		return replace
 	})
-	if err := c.writeIndex(ctx, c.index.packs, kept); err != nil {
+	// The index is only a cache. If it does not fit on a full target, the next backup writes it.
+	if err := c.writeIndex(ctx, c.index.packs, kept); err != nil && !MayBeFull(err) {
 		return err
 	}
 	return c.store.deleteAll(ctx, old)

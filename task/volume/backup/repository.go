@@ -33,6 +33,12 @@ var (
 	ErrNoSnapshot   = errors.New("no such backup")
 	ErrDamaged      = errors.New("the backup is damaged")
 	ErrBusy         = errors.New("the backups are in use")
+	ErrNoFile       = errors.New("no file matches")
+	ErrLastSnapshot = errors.New("no whole backup")
+	// ErrPartlyReadable comes with ErrDamaged if ReadOptions.Partial would read the rest.
+	ErrPartlyReadable = errors.New("the backup is partly readable")
+	// ErrWrite comes with every error of Store.Put.
+	ErrWrite = errors.New("the target refused a write")
 )
 
 // The objects of a repository.
@@ -49,9 +55,12 @@ const (
 type Options struct {
 	Volume     string // also the name of the repository's folder
 	Passphrase string
-	ClusterID  string
-	Write      bool // allow Backup and Prune, and create the repository if its folder is empty
-	TakeOver   bool // with Write: make another cluster's repository this cluster's
+	// OtherPassphrases are tried if Passphrase does not open the repository. A new one gets Passphrase.
+	OtherPassphrases []string
+	ClusterID        string
+	Write            bool // allow Backup and Prune, and create the repository if its folder is empty
+	TakeOver         bool // with Write: make another cluster's repository this cluster's
+	MustExist        bool // with Write: do not create the repository
 
 	packSize, workFactor int // tests use small ones
 }
@@ -63,6 +72,7 @@ type Repository struct {
 	options  Options
 	config   config
 	keys     *keys
+	spelling int  // see Spelling
 	isOurs   bool // only then does it write, even locks
 	packSize int
 }
@@ -84,7 +94,7 @@ func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if r.keys, err = r.config.unlock(o); err != nil {
+	if err := r.unlock(); err != nil {
 		return nil, err
 	}
 	err = r.checkOwner(r.config)
@@ -101,10 +111,32 @@ func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
 	return r, nil
 }
 
+// unlock gets the keys with the first passphrase that fits.
+func (r *Repository) unlock() (err error) {
+	o := r.options
+	for i, passphrase := range slices.Concat([]string{o.Passphrase}, o.OtherPassphrases) {
+		o.Passphrase = passphrase
+		r.spelling = i
+		r.keys, err = r.config.unlock(o)
+		if !errors.Is(err, ErrPassphrase) {
+			break
+		}
+	}
+	return err
+}
+
+// Spelling returns which passphrase opened the repository: 0 for Options.Passphrase, and 1 or more
+// for Options.OtherPassphrases.
+func (r *Repository) Spelling() int { return r.spelling }
+
+// ID tells apart repositories that have the same path on different nodes. It is not secret.
+func (r *Repository) ID() string { return fmt.Sprintf("%08x", r.config.Checksum) }
+
 func (r *Repository) create(ctx context.Context) (_ *Repository, err error) {
+	mayCreate := r.options.Write && !r.options.MustExist
 	// The slow part comes first: between finding the folder empty and writing to it, another
 	// node could create a repository with another key.
-	if r.options.Write {
+	if mayCreate {
 		if r.config, r.keys, err = newConfig(r.options); err != nil {
 			return nil, err
 		}
@@ -117,7 +149,7 @@ func (r *Repository) create(ctx context.Context) (_ *Repository, err error) {
 		err = fmt.Errorf("%w: another node has just created %s; try again", ErrBusy, r.options.Volume)
 	case len(objects) > 0:
 		err = fmt.Errorf("%w: %s has %q, but no %s; use another target", ErrNotEmpty, r.options.Volume, objects[0].Name, configName)
-	case !r.options.Write:
+	case !mayCreate:
 		err = fmt.Errorf("%w of volume %s at this target: check the name and the target", ErrNoRepository, r.options.Volume)
 	default:
 		err = r.claim(ctx)
@@ -157,7 +189,10 @@ type folder struct {
 func (f folder) path(name string) string { return path.Join(f.name, name) }
 
 func (f folder) Put(ctx context.Context, name string, data []byte) error {
-	return f.store.Put(ctx, f.path(name), data)
+	if err := f.store.Put(ctx, f.path(name), data); err != nil {
+		return writeError{err}
+	}
+	return nil
 }
 
 func (f folder) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {

@@ -3,8 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"io"
 	"os"
 	"slices"
 	"sync"
@@ -27,25 +25,14 @@ func (r *Repository) Restore(ctx context.Context, id, dir string, o ReadOptions)
 	defer d.Close()
 	w := &treeWriter{dir: d, created: map[*tree.File]bool{}}
 	s, files, stats, err := r.read(ctx, id, o, w.write)
-	if err = cmp.Or(err, w.closeFile()); err == nil {
+	err = cmp.Or(err, w.closeFile())
+	if err == nil {
+		files, err = setAside(dir, files, stats.Damage.Files)
+	}
+	if err == nil {
 		err = w.finish(ctx, files)
 	}
 	return s, stats, err
-}
-
-func checkEmpty(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	names, err := f.Readdirnames(1)
-	if err == io.EOF {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return fmt.Errorf("%s contains %q: restore into an empty directory", dir, names[0])
 }
 
 // treeWriter writes data in the order of the packs, so that each chunk is downloaded once. The
@@ -99,12 +86,20 @@ func (w *treeWriter) closeFile() error {
 	return w.file.Close()
 }
 
+func (w *treeWriter) createEmpty(path string) error {
+	f, err := w.dir.Create(path)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
 // finish creates what has no data, sets all metadata, and syncs.
 func (w *treeWriter) finish(ctx context.Context, files []tree.File) error {
 	for i := range files {
 		f, err := &files[i], context.Cause(ctx)
-		if err == nil && f.Kind == tree.Regular && !w.created[f] {
-			err = cmp.Or(w.open(f), w.closeFile())
+		if err == nil && f.Kind == tree.Regular && len(f.Extents) == 0 {
+			err = w.createEmpty(f.Path)
 		}
 		if err == nil && f.Kind != tree.Directory {
 			err = w.dir.Put(&f.Entry)

@@ -50,59 +50,55 @@ func sequence(id string) uint64 {
 
 func snapshotPath(id string) string { return path.Join(snapshotFolder, id) }
 
-// snapshotIDs lists the snapshots, oldest first, and the remains of interrupted writes.
-func (r *Repository) snapshotIDs(ctx context.Context) (ids, litter []string, _ error) {
-	objects, err := r.store.List(ctx, snapshotFolder)
-	for _, o := range objects {
-		if sequence(o.Name) > 0 {
-			ids = append(ids, o.Name)
-		} else if isTemporary(o) {
-			litter = append(litter, snapshotPath(o.Name))
-		}
-	}
-	slices.SortStableFunc(ids, func(a, b string) int { return cmp.Compare(sequence(a), sequence(b)) })
-	return ids, litter, err
+// snapshotNames is the content of the folder of snapshots.
+type snapshotNames struct {
+	ids       []string // oldest first
+	confirmed []string // the IDs that Confirm has marked
+	litter    []string // the remains of interrupted writes
 }
 
-// Snapshots returns the snapshots, oldest first.
-func (r *Repository) Snapshots(ctx context.Context) (all []Snapshot, _ error) {
-	ids, _, err := r.snapshotIDs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, id := range ids {
-		switch s, err := r.readRecord(ctx, id); {
-		case err == nil:
-			all = append(all, s.Snapshot)
-		case errors.Is(err, ErrDamaged):
-			all = append(all, Snapshot{ID: id, Damaged: true})
-		case !errors.Is(err, ErrNoSnapshot): // or it was removed meanwhile
-			return nil, err
+func (r *Repository) listSnapshotFolder(ctx context.Context) (names snapshotNames, _ error) {
+	objects, err := r.store.List(ctx, snapshotFolder)
+	for _, o := range objects {
+		id, isMark := strings.CutSuffix(o.Name, confirmedSuffix)
+		switch {
+		case isTemporary(o):
+			names.litter = append(names.litter, snapshotPath(o.Name))
+		case sequence(id) == 0:
+		case isMark:
+			names.confirmed = append(names.confirmed, id)
+		default:
+			names.ids = append(names.ids, id)
 		}
 	}
-	return all, nil
+	slices.SortStableFunc(names.ids, func(a, b string) int { return cmp.Compare(sequence(a), sequence(b)) })
+	return names, err
+}
+
+func (r *Repository) unknownSnapshot(id string) error {
+	return fmt.Errorf("%w: %s has none with ID %q; list its backups", ErrNoSnapshot, r.options.Volume, id)
 }
 
 // readRecord reads the record of a snapshot, whose ID may be Latest.
 func (r *Repository) readRecord(ctx context.Context, id string) (s record, _ error) {
 	if id == Latest {
-		ids, _, err := r.snapshotIDs(ctx)
+		names, err := r.listSnapshotFolder(ctx)
 		if err != nil {
 			return s, err
 		}
-		if len(ids) == 0 {
+		if len(names.ids) == 0 {
 			return s, fmt.Errorf("%w: no backup of %s has finished yet", ErrNoSnapshot, r.options.Volume)
 		}
-		id = ids[len(ids)-1]
+		id = names.ids[len(names.ids)-1]
 	}
-	unknown := fmt.Errorf("%w: %s has none with ID %q; list its backups", ErrNoSnapshot, r.options.Volume, id)
+	unknown := r.unknownSnapshot(id)
 	if sequence(id) == 0 {
 		return s, unknown
 	}
 	sealed, err := r.store.Get(ctx, snapshotPath(id), 0, maxObject)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, unknown
-	} else if err != nil {
+	} else if err != nil && !isLost(err) {
 		return s, err
 	}
 	plain, err := r.keys.open(snapshotPath(id), sealed)

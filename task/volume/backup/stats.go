@@ -17,6 +17,7 @@ type Stats struct {
 	Transferred int64
 	Pause       time.Duration // how long a backup paused the writers
 	Warnings    []string      // damaged objects that did not prevent it
+	Damage      Damage        // what a read with ReadOptions.Partial could not get
 }
 
 // meter collects Stats from several goroutines.

@@ -1,0 +1,147 @@
+package backup
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"shoal/task/volume/tree"
+)
+
+// DamagedSuffix ends the name of a restored file that has zeros in place of lost data. Under its own
+// name, a program would take the file for whole.
+const DamagedSuffix = ".shoal-damaged"
+
+// maxName is the longest name of a file in a directory, on common file systems.
+const maxName = 255
+
+// Damage is what a partial restore could not restore.
+type Damage struct {
+	Files []DamagedFile
+	// Unlisted counts the entries whose names are unknown, because the list of files is damaged.
+	Unlisted int
+}
+
+// DamagedFile is a file whose data is lost in part or in whole.
+type DamagedFile struct {
+	Path string
+	Lost int64 // bytes; 0 for a hard link to such a file
+	// KeptAs is the path that has the rest of its data, or "" if the file is left out.
+	KeptAs string
+}
+
+// Any reports whether anything is missing.
+func (d Damage) Any() bool { return len(d.Files) > 0 || d.Unlisted > 0 }
+
+// Summary describes the damage in one line that names at most limit files, or returns "" if there is none.
+func (d Damage) Summary(limit int) string {
+	var names, parts []string
+	for _, f := range d.Files[:min(limit, len(d.Files))] {
+		names = append(names, fmt.Sprintf("%.200q", f.Path))
+	}
+	if len(d.Files) > limit {
+		names = append(names, fmt.Sprintf("and %d more", len(d.Files)-limit))
+	}
+	if len(d.Files) > 0 {
+		parts = append(parts, fmt.Sprintf("data is lost in %s (%s)", countFiles(len(d.Files)), strings.Join(names, ", ")))
+	}
+	if d.Unlisted > 0 {
+		parts = append(parts, fmt.Sprintf("the names and data of %s are lost", countFiles(d.Unlisted)))
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// planPartial lists the files that have lost bytes, and the hard links whose file is damaged or unknown.
+func planPartial(files []tree.File, lost map[*tree.File]int64) (damaged []DamagedFile) {
+	isWhole := make(map[string]bool, len(files))
+	for i := range files {
+		isWhole[files[i].Path] = lost[&files[i]] == 0
+	}
+	for i := range files {
+		f := &files[i]
+		brokenLink := f.Kind == tree.Hardlink && !isWhole[f.Target]
+		if lost[f] == 0 && !brokenLink {
+			continue
+		}
+		d := DamagedFile{Path: f.Path, Lost: lost[f]}
+		name := f.Path + DamagedSuffix
+		_, isTaken := isWhole[name]
+		isPossible := !isTaken && len(path.Base(name)) <= maxName && tree.CheckPath(name) == nil
+		if isPossible && dataSize(f) > lost[f] {
+			d.KeptAs = name
+		}
+		damaged = append(damaged, d)
+	}
+	return damaged
+}
+
+func dataSize(f *tree.File) (size int64) {
+	for _, e := range f.Extents {
+		size += e.Length
+	}
+	return size
+}
+
+// setAside renames or removes what was written of the damaged files. It returns the entries to
+// finish, with their new names.
+func setAside(dir string, files []tree.File, damaged []DamagedFile) ([]tree.File, error) {
+	if len(damaged) == 0 {
+		return files, nil
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	keptAs := map[string]string{}
+	for _, d := range damaged {
+		keptAs[d.Path] = d.KeptAs
+		if d.KeptAs != "" {
+			err = root.Rename(d.Path, d.KeptAs)
+		} else {
+			err = root.RemoveAll(d.Path)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	for i, f := range files {
+		if name, isDamaged := keptAs[f.Path]; isDamaged {
+			files[i].Path = name
+		}
+	}
+	return slices.DeleteFunc(files, func(f tree.File) bool { return f.Path == "" }), nil
+}
+
+// salvageManifest decodes the entries that lie wholly in the readable chunks of a manifest. A lost chunk is nil.
+func salvageManifest(parts [][]byte, x *index) (m manifest) {
+	for start := 0; start < len(parts); {
+		length := slices.IndexFunc(parts[start:], func(part []byte) bool { return part == nil })
+		if length < 0 {
+			length = len(parts) - start
+		}
+		data := slices.Concat(parts[start : start+length]...)
+		if start > 0 {
+			data = skipToEntry(data, x)
+		}
+		run, _ := decodeManifest(data, 0) // it fails at the entry that the next lost chunk cuts off
+		m.files = append(m.files, run.files...)
+		m.chunks = append(m.chunks, run.chunks...)
+		start += length + 1
+	}
+	return m
+}
+
+// skipToEntry finds the start of an entry in data that begins in the middle of one. Only a real entry
+// ends with the ID of a known chunk. That entry is skipped too, since its path may be cut off.
+func skipToEntry(data []byte, x *index) []byte {
+	for ; len(data) > 0; data = data[1:] {
+		_, chunks, rest, err := decodeFile(data)
+		if err == nil && len(chunks) > 0 && x.chunks[chunks[len(chunks)-1]].pack != nil {
+			return rest
+		}
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/docker/go-units"
+)
+
+// confirmedSuffix follows a snapshot's ID in the name of the empty object that Confirm writes.
+const confirmedSuffix = ".confirmed"
+
+// comparedSnapshots is how many earlier snapshots a snapshot is compared with. A deletion that takes
+// a while is spread over several snapshots, and no single step may be large enough.
+const comparedSnapshots = 3
+
+// isFarSmaller reports whether a snapshot looks like a loss of data, compared with an earlier one.
+// Small volumes change by large factors in ordinary use, so they must shrink more.
+func isFarSmaller(s, earlier Snapshot) bool {
+	switch {
+	case earlier.Bytes > 0 && s.Bytes == 0:
+		return true
+	case earlier.Bytes >= 256<<10 && s.Bytes < earlier.Bytes/10:
+		return true
+	case earlier.Bytes >= 100<<20 && s.Bytes < earlier.Bytes/3:
+		return true
+	}
+	return earlier.Files >= 50 && s.Files < earlier.Files/4
+}
+
+// ShrinkError says that a snapshot is empty or far smaller than an earlier one, and that no person
+// has confirmed it.
+type ShrinkError struct {
+	Small, Earlier Snapshot
+}
+
+// Error names both snapshots and their sizes.
+func (e *ShrinkError) Error() string {
+	return fmt.Sprintf("backup %s (%s) is far smaller than backup %s of %s (%s)",
+		e.Small.ID, sizeOf(e.Small), e.Earlier.ID, e.Earlier.Time.UTC().Format(time.DateTime+" MST"), sizeOf(e.Earlier))
+}
+
+func sizeOf(s Snapshot) string {
+	return units.HumanSizeWithPrecision(float64(s.Bytes), 3) + " in " + countFiles(s.Files)
+}
+
+func countFiles(n int) string {
+	if n == 1 {
+		return "1 file"
+	}
+	return fmt.Sprintf("%d files", n)
+}
+
+// findShrinks returns the snapshots after the last confirmed one that are far smaller than those
+// before them, oldest first. Such a snapshot is never the measure for later ones.
+func findShrinks(all []Snapshot, confirmed []string) (found []*ShrinkError) {
+	var measures []Snapshot // newest first
+	for _, s := range all {
+		if slices.Contains(confirmed, s.ID) {
+			measures = nil
+			found = nil
+		}
+		if s.Damaged {
+			continue
+		}
+		larger := slices.IndexFunc(measures, func(earlier Snapshot) bool { return isFarSmaller(s, earlier) })
+		if larger >= 0 {
+			found = append(found, &ShrinkError{Small: s, Earlier: measures[larger]})
+			continue
+		}
+		measures = slices.Insert(measures, 0, s)
+		measures = measures[:min(len(measures), comparedSnapshots)]
+	}
+	return found
+}
+
+// Confirm records that the last snapshot has the right size, so that Prune works again. It does
+// nothing unless a snapshot waits for that.
+func (r *Repository) Confirm(ctx context.Context) error {
+	if err := r.mayWrite(ctx); err != nil {
+		return err
+	}
+	list, err := r.List(ctx)
+	if err != nil || len(list.Shrinks) == 0 {
+		return err
+	}
+	last := list.Snapshots[len(list.Snapshots)-1]
+	return r.putMark(ctx, snapshotPath(last.ID+confirmedSuffix))
+}

@@ -1,0 +1,94 @@
+package volume
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"shoal/internal/api"
+	"shoal/task/volume/tree/treetest"
+)
+
+// TestBackupJobs goes through the life of one small target, because each job needs a second for its passphrase.
+func TestBackupJobs(t *testing.T) {
+	a, e := newAgent(t)
+	a.State = func() *api.NodeState { return &api.NodeState{} }
+	dir := treetest.Tmpfs(t, "2500k")
+	plan := api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: "correct horse "}
+	job := api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}
+	backUp := func(data []byte, keep int) (api.JobResult, error) {
+		e.put("data", string(data))
+		plan.Keep = keep
+		return run(t, a, job, "data")
+	}
+	remain := func(want int) {
+		t.Helper()
+		found, err := filepath.Glob(filepath.Join(dir, "data/snapshots/*-????????"))
+		if err != nil || len(found) != want {
+			t.Fatalf("backups %q, want %d: %v", found, want, err)
+		}
+	}
+	for seed := range byte(2) {
+		_, err := backUp(treetest.Bytes(seed, 1<<20), 14)
+		must(t, err)
+	}
+
+	// The data of a failed backup fills the target, and is removed.
+	pack := filepath.Join(dir, "data/packs", strings.Repeat("0", 32))
+	_ = os.WriteFile(pack, make([]byte, 1<<20), 0o600) // it fails when the last byte is taken
+	_, err := backUp(treetest.Bytes(1, 1<<20), 0)
+	must(t, err)
+	remain(3)
+
+	// The target is full, and a lower Keep frees it.
+	_, err = backUp(treetest.Bytes(2, 1<<20), 14)
+	if err == nil || !strings.Contains(err.Error(), "a lower --keep") {
+		t.Fatalf("on a full target: %v", err)
+	}
+	r, err := backUp(treetest.Bytes(2, 1<<20), 1)
+	must(t, err)
+	remain(1)
+	if !r.Repository.Pruned || r.Repository.Storage != "" {
+		t.Errorf("%+v", r.Repository)
+	}
+
+	// A far smaller backup removes nothing, and its restore says so.
+	r, err = backUp([]byte("initialized"), 1)
+	must(t, err)
+	remain(2)
+	if r.Repository.Pruned || !strings.Contains(r.Repository.Shrunk, "far smaller") {
+		t.Errorf("%+v", r.Repository)
+	}
+	r, err = run(t, a, api.VolumeJob{Kind: api.JobRestore, Backup: &plan, Source: "data"}, "copy")
+	must(t, err)
+	if r.Snapshots[0].Shrunk == "" {
+		t.Errorf("the restore does not warn: %+v", r)
+	}
+
+	// The repository of an earlier release opens with the second spelling, and a confirmation ends the hold.
+	plan.Spellings = []string{"correct horse", "correct horse "}
+	job.ConfirmPrune = true
+	r, err = backUp([]byte("initialized"), 1)
+	must(t, err)
+	remain(1)
+	if r.Repository.Shrunk != "" || r.Repository.Spelling != 1 {
+		t.Errorf("%+v", r.Repository)
+	}
+
+	// An object that cannot be removed does not fail the backup, and is reported.
+	plan.Spellings = nil
+	must(t, os.MkdirAll(filepath.Join(dir, "data/locks/probe/in the way"), 0o700))
+	r, err = backUp([]byte("more rows"), 1)
+	must(t, err)
+	remain(2)
+	if r.Repository.PruneProblem == "" {
+		t.Errorf("%+v", r.Repository)
+	}
+}
+
+func TestStorageOf(t *testing.T) {
+	if got := storageOf(t.TempDir(), t.TempDir()); got != api.StorageOfData {
+		t.Errorf("two directories of one file system: %q", got)
+	}
+}

@@ -1,0 +1,155 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"shoal/internal/api"
+	"shoal/task/volume/backup"
+	"shoal/task/volume/target"
+)
+
+// retention removes old backups around a new one, and records what happened.
+type retention struct {
+	repository *backup.Repository
+	keep       int // 0 keeps all
+	confirm    bool
+	limit      int64
+
+	report   api.RepositoryReport
+	warnings []string
+}
+
+func newRetention(repository *backup.Repository, job api.VolumeJob) *retention {
+	return &retention{
+		repository: repository,
+		keep:       job.Backup.Keep,
+		confirm:    job.ConfirmPrune,
+		limit:      int64(job.Limit),
+		report:     api.RepositoryReport{ID: repository.ID(), Spelling: repository.Spelling()},
+	}
+}
+
+// withRoom calls save, which returns how many bytes it has sent. If the target refuses the data, withRoom makes
+// room, and calls save again if that has freed more than the failed attempt had taken.
+func (r *retention) withRoom(ctx context.Context, save func() (sent int64, err error)) error {
+	sent, err := save()
+	if errors.Is(err, backup.ErrWrite) && ctx.Err() == nil {
+		roomErr := r.makeRoom(target.WithLimit(ctx, r.limit), backup.MayBeFull(err))
+		switch {
+		case len(r.report.Removed) > 0 || r.report.Freed > uint64(sent):
+			_, err = save()
+		case roomErr != nil:
+			err = fmt.Errorf("%w; old backups were not removed to make room: %v", err, roomErr)
+		}
+	}
+	if err != nil && len(r.report.Removed) > 0 {
+		err = fmt.Errorf("%w, although backup %s was removed to make room", err, strings.Join(r.report.Removed, ", "))
+	}
+	if backup.MayBeFull(err) {
+		return fmt.Errorf(`%w; if the target is full, repeat the backup with a lower --keep, or remove backups with "shoal volume backup-rm"`, err)
+	}
+	return err
+}
+
+// makeRoom removes the backups beyond keep after every refused write, because not all servers say that they are
+// full. The data of failed backups goes only from a full target: elsewhere, the next backup builds on it.
+func (r *retention) makeRoom(ctx context.Context, isFull bool) error {
+	err := r.pruneEarly(ctx)
+	if !isFull || len(r.report.Removed) > 0 {
+		return err
+	}
+	done, unusedErr := r.repository.RemoveUnused(ctx)
+	r.record(done)
+	return cmp.Or(err, unusedErr)
+}
+
+func (r *retention) pruneEarly(ctx context.Context) error {
+	if r.keep == 0 {
+		return nil
+	}
+	if r.confirm {
+		if err := r.repository.Confirm(ctx); err != nil {
+			return err
+		}
+	}
+	done, err := r.repository.MakeRoom(ctx, r.keep, backup.ReadOptions{Limit: r.limit})
+	r.record(done)
+	if _, isShrunk := errors.AsType[*backup.ShrinkError](err); isShrunk {
+		return fmt.Errorf("%w, which needs --confirm-prune", err)
+	}
+	return err
+}
+
+func (r *retention) record(done backup.Pruned) {
+	r.report.Removed = append(r.report.Removed, done.Snapshots...)
+	r.report.Freed += uint64(done.Freed)
+}
+
+// apply removes the old backups after a new one. A failure does not fail that backup, and goes into the report.
+func (r *retention) apply(ctx context.Context) {
+	err := r.prune(ctx)
+	shrink, isShrunk := errors.AsType[*backup.ShrinkError](err)
+	switch {
+	case err == nil:
+		r.report.Pruned = r.keep > 0
+	case isShrunk:
+		r.report.Shrunk = shrink.Error()
+	case errors.Is(err, backup.ErrBusy): // This passes without anybody's help, so it raises no alert.
+		r.warnings = append(r.warnings, err.Error())
+	default:
+		r.report.PruneProblem = err.Error()
+	}
+}
+
+func (r *retention) prune(ctx context.Context) error {
+	if r.confirm {
+		if err := r.repository.Confirm(ctx); err != nil {
+			return err
+		}
+	}
+	list, err := r.repository.List(ctx)
+	switch {
+	case err != nil:
+		return err
+	case len(list.Shrinks) > 0:
+		return list.Shrinks[0]
+	case r.keep == 0:
+		return nil
+	}
+	done, err := r.repository.Prune(target.WithLimit(ctx, r.limit), r.keep)
+	r.record(done)
+	return err
+}
+
+// removeBackups removes the backups that a user has named, and returns the remaining ones.
+func (a *Agent) removeBackups(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
+	repository, store, err := a.open(ctx, job, job.Volumes[0].Name)
+	if err != nil {
+		return r, err
+	}
+	defer store.Close()
+	done, err := repository.Remove(ctx, job.Remove, job.RemoveLast)
+	if errors.Is(err, backup.ErrLastSnapshot) {
+		return r, fmt.Errorf("%w at this target: make a new backup first, or add --force", err)
+	}
+	if err != nil && len(done.Snapshots) == 0 {
+		return r, err
+	}
+	r.Repository = &api.RepositoryReport{ID: repository.ID(), Removed: done.Snapshots, Freed: uint64(done.Freed), Pruned: err == nil}
+	if err != nil {
+		r.Repository.PruneProblem = err.Error()
+	}
+	list, err := repository.List(ctx)
+	if err != nil {
+		return r, fmt.Errorf("backup %s was removed, but the others cannot be listed: %w", strings.Join(done.Snapshots, ", "), err)
+	}
+	r.Snapshots = list.DescribeAll()
+	if len(list.Shrinks) > 0 {
+		r.Repository.Shrunk = list.Shrinks[0].Error()
+	}
+	return r, nil
+}

@@ -1,0 +1,27 @@
+package volume
+
+import (
+	"golang.org/x/sys/unix"
+
+	"shoal/internal/api"
+)
+
+// storageOf says what kind of file system the directory of a backup target is on, or "" if that is unknown.
+func storageOf(targetDir, dataDir string) api.BackupStorage {
+	var target, data unix.Stat_t
+	if unix.Stat(targetDir, &target) != nil || unix.Stat(dataDir, &data) != nil {
+		return ""
+	}
+	if target.Dev == data.Dev {
+		return api.StorageOfData
+	}
+	var fs unix.Statfs_t
+	if unix.Statfs(targetDir, &fs) != nil {
+		return ""
+	}
+	switch uint32(fs.Type) {
+	case unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC:
+		return api.StorageNetwork
+	}
+	return ""
+}
