@@ -83,6 +83,9 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 	if !slices.Contains(features, api.FeatureVolumes) && hasHomes(v) {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has volumes with a home, a feature which " + remedy)
 	}
+	if !slices.Contains(features, api.FeatureDataSafety) && hasSeveralSchedules(v) {
+		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has a volume with several backup schedules, a feature which " + remedy)
+	}
 	if !slices.Contains(features, api.FeatureAlerts) && v.Receivers.Len() > 0 {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has receivers of alerts, a feature which " + remedy)
 	}

@@ -39,6 +39,16 @@ func hasHomes(v *store.View) bool {
 	return v.Volumes.Len() > 0
 }
 
+// hasSeveralSchedules reports whether a volume has more backup schedules than an older manager keeps.
+func hasSeveralSchedules(v *store.View) bool {
+	for vol := range v.Volumes.All() {
+		if vol.BackupSchedules() > 1 {
+			return true
+		}
+	}
+	return false
+}
+
 // volumeFacts are what the audit log shows of a volume. The URL of a target has no credentials.
 func volumeFacts(v *store.View, vol *api.Volume) []fact {
 	var home, operation, schedule string
@@ -53,8 +63,14 @@ func volumeFacts(v *store.View, vol *api.Volume) []fact {
 			operation += " to " + NodeName(v, op.To)
 		}
 	}
-	if b := vol.Backup; b != nil && b.Plan.Every > 0 {
-		schedule = b.Plan.Every.String()
+	for _, b := range vol.Backups() {
+		switch {
+		case b.Plan.Every == 0:
+		case schedule == "":
+			schedule = b.Plan.Every.String()
+		default:
+			schedule += " and " + b.Plan.Every.String() + " to " + b.Plan.Target.URL
+		}
 	}
 	return []fact{{"home", home}, {"state", string(vol.State)}, {"operation", operation}, {"backup every", schedule}}
 }

@@ -2,14 +2,10 @@ package doctor
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"shoal/internal/api"
 )
-
-// staleBackup is from what age on a backup without a schedule is not recent any more.
-const staleBackup = 7 * 24 * time.Hour
 
 // volumes warns of volumes whose data is in danger, or out of reach.
 func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
@@ -32,29 +28,16 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 			f.warn(CheckVolumes, v.Name, fmt.Sprintf("node %s has data that the swarm has not used since %s", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
 				fmt.Sprintf(`take from it what you need, then "docker volume rm %s" there`, old.Volume))
 		}
-		switch b := v.Backup; {
-		case b == nil && len(v.Services) > 0:
+		if v.Backup == nil && len(v.Services) > 0 {
 			unsaved = append(unsaved, v.Name)
 			continue
-		case b == nil:
-		case b.Problem != "":
-			f.warn(CheckVolumes, v.Name, "its last backup failed: "+oneLine(b.Problem), `remove the cause, then try with "shoal volume backup `+v.Name+`"`)
-		case b.Overdue(now), b.Every == 0 && now.Sub(b.At) > staleBackup && len(v.Services) > 0:
-			f.warn(CheckVolumes, v.Name, "was last backed up "+span(now.Sub(b.At))+" ago", `"shoal volume backup --every 1d `+v.Name+`" does it now, and each day`)
-		case !b.EarlierAt.IsZero():
-			f.warn(CheckVolumes, v.Name, "has other data than its backups had until "+b.EarlierAt.UTC().Format(time.DateTime+" MST")+", so none is removed any more",
-				`"shoal volume backups `+v.Name+`" lists them; once they may go, set --every and --keep again`)
 		}
+		f.volumeBackups(v, now)
 		if len(*f) == before {
 			fine++
 		}
 	}
-	if len(unsaved) > 0 {
-		if most := 5; len(unsaved) > most {
-			unsaved = append(unsaved[:most], fmt.Sprintf("%d more", len(unsaved)-most))
-		}
-		f.warn(CheckVolumes, "backups", "none was ever made of "+strings.Join(unsaved, ", "), `"shoal volume backup --every 1d --keep 14 VOLUME TARGET" makes one each day`)
-	}
+	f.volumesWithoutBackups(unsaved)
 	if fine > 0 {
 		f.ok(CheckVolumes, "cluster", fmt.Sprintf("%d with a home, and nothing overdue", fine))
 	}

@@ -13,6 +13,13 @@ func TestVolumes(t *testing.T) {
 	type status = api.VolumeStatus
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	const fine, day = "1 with a home, and nothing overdue", 24 * time.Hour
+	type location = api.BackupLocationStatus
+	storedOn := func(l location) func(*status) {
+		return func(v *status) { v.Backup.Locations = []location{l} }
+	}
+	alsoTo := func(b api.BackupStatus) func(*status) {
+		return func(v *status) { v.Backups = []api.BackupStatus{*v.Backup, b} }
+	}
 	for _, c := range []struct {
 		change func(*status)
 		want   string // in the only finding; "" for none
@@ -28,6 +35,17 @@ func TestVolumes(t *testing.T) {
 		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has data that the swarm has not used since 2026-01-02 03:04:05 UTC"},
 		{func(v *status) { v.Copies[0].Down = true }, "should be on 2 nodes, and is on 1"},
 		{func(v *status) { v.Backup.EarlierAt = now }, "so none is removed any more"},
+		{func(v *status) { v.Backup.Shrunk = "backup 2 is far smaller" }, "backup 2 is far smaller, so none is removed any more"},
+		{func(v *status) { v.Backup.PruneProblem = "access denied" }, "access denied, so none is removed any more"},
+		{func(v *status) { v.Backup.At = time.Time{} }, "were removed"},
+		{storedOn(location{Node: "n1"}), fine},
+		{storedOn(location{Node: "n1", Storage: api.StorageOfData}), "on the same disk of node n1"},
+		{storedOn(location{Node: "n3"}), "are on node n3, not on its home node n1"},
+		{storedOn(location{Node: "n3", Storage: api.StorageNetwork}), fine},
+		{alsoTo(api.BackupStatus{Target: "/far", Every: day, At: ago(3 * day)}), "was last backed up to /far "},
+		{alsoTo(api.BackupStatus{Target: "/far", Every: day, At: now, Problem: "no route"}), "its last backup to /far failed"},
+		{alsoTo(api.BackupStatus{Target: "/once", At: ago(30 * day), Shrunk: "smaller"}), fine},
+		{alsoTo(api.BackupStatus{Target: "/near", At: now, Locations: []location{{Node: "n1", Storage: api.StorageOfData}}}), fine},
 		{func(v *status) { v.Backup = nil }, "none was ever made of data"},
 		{func(v *status) { v.Backup, v.Services = nil, nil }, fine},
 		{func(v *status) { v.Backup.Problem = "no route" }, "its last backup failed: no route"},

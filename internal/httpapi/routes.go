@@ -187,6 +187,7 @@ func (s *server) table() routes.Table[who, where, handler] {
 		on("POST", "/shoal/volumes/{name}/cancel", may(access.Update, access.Nodes), managers, act(volumeapi.Cancel)),
 		on("POST", "/shoal/volumes/{name}/backup", mayEverything(), managers, submitFor(volumeapi.BackUp)),
 		on("POST", "/shoal/volumes/{name}/backups", mayEverything(), managers, submitFor(volumeapi.Backups)),
+		on("POST", "/shoal/volumes/{name}/backups/remove", mayEverything(), managers, submitFor(volumeapi.RemoveBackups)),
 		on("POST", "/shoal/volumes/{name}/restore", mayEverything(), managers, submitFor(volumeapi.Restore)),
 		on("DELETE", "/shoal/volumes/{name}", mayEverything(), managers, s.volumeRemove),
 		on("POST", "/shoal/volumes/{name}/confirm", mayEverything(), managers, act(volumeapi.Confirm)),

@@ -20,6 +20,8 @@ const (
 	minBackupEvery = 10 * time.Second
 	// maxCredential bounds each text of a plan, which is stored. A bundle of all public roots has 220 kB.
 	maxCredential = 64 << 10
+	// maxSpellings bounds the forms of a passphrase, because a node needs a second to try each.
+	maxSpellings = 4
 )
 
 // planOf returns the plan that a request means: its own, or without a target that of a volume, which may be nil.
@@ -28,14 +30,19 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 	var known *api.BackupPlan
 	if u != nil && u.Backup != nil {
 		known = &u.Backup.Plan
+		if b := u.BackupTo(&plan); b != nil {
+			known = &b.Plan
+		}
 	}
 	switch {
 	case t.URL == "" && known == nil:
 		return nil, control.Invalid("volume %s has had no backup in this swarm: name the TARGET", name)
 	case t.URL == "":
-		plan.Target, plan.Passphrase = known.Target, known.Passphrase
+		plan.Target = known.Target
+		plan.Passphrase = known.Passphrase
+		plan.Spellings = known.Spellings
 		plan.Keep, plan.Limit, plan.Verify = cmp.Or(r.Keep, known.Keep), cmp.Or(r.Limit, known.Limit), r.Verify || known.Verify && known.Every > 0
-	case known != nil && known.Target.URL == t.URL:
+	case known != nil && known.SameTarget(&plan):
 		plan.Target.SSHHostKey = cmp.Or(t.SSHHostKey, known.Target.SSHHostKey)
 	}
 	switch {
@@ -45,6 +52,8 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 		return nil, control.Invalid("the target's URL has a password, which lists and logs would show: SSH takes a key, and S3 an access key")
 	case r.Every != 0 && r.Every < minBackupEvery:
 		return nil, control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, minBackupEvery)
+	case len(r.Spellings) > maxSpellings || slices.ContainsFunc(r.Spellings, func(s string) bool { return s == "" || len(s) > maxCredential }):
+		return nil, control.Invalid("Spellings: must be at most %d passphrases of 1 byte to %d KiB", maxSpellings, maxCredential>>10)
 	case r.Keep < 0:
 		return nil, control.Invalid("--keep %d: must be the number of backups, or 0 for all", r.Keep)
 	case slices.ContainsFunc([]string{r.Passphrase, t.URL, t.SSHKey, t.SSHHostKey, t.S3Endpoint, t.S3Region, t.S3AccessKey, t.S3SecretKey, t.S3Token, t.Certificates},
@@ -57,7 +66,7 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 // BackUp begins a backup of a volume. A schedule in the request applies once that has succeeded.
 func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRequest) (api.Started, error) {
 	started := api.Started{ID: api.NewID(), Volumes: []string{name}}
-	err := update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
+	err := update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := find(c, survey, name)
 		if err == nil {
 			err = idle(u)
@@ -69,18 +78,27 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		switch {
 		case err != nil:
 			return nil, err
-		case len(plan.Passphrase) < minPassphrase:
+		case len(plan.Passphrase) < minPassphrase && r.Target.URL != "":
 			return nil, control.Invalid("the passphrase is too short: whoever guesses it has the data; use %d characters or more", minPassphrase)
 		case !u.Created:
 			return nil, refuse("volume %s has no data yet: no task has run with it", name)
 		case !survey.Up(u.Home):
 			return nil, refuse("volume %s cannot be backed up: %s", name, survey.Away(u.Home))
 		}
-		started.Node, started.Warnings = survey.NodeName(u.Home), nil
-		if others := slices.DeleteFunc(volumes.GroupOf(u).Names(), func(o string) bool { return o == name }); len(others) > 0 && r.Target.URL != "" {
-			started.Warnings = []string{"volume " + strings.Join(others, ", ") + " of the same service is not in this backup, and its own ones are of other moments"}
+		if r.ConfirmPrune {
+			if err := checkConfirmation(survey, u, plan); err != nil {
+				return nil, err
+			}
 		}
-		volumes.Group{u}.Begin(api.VolumeOperation{ID: started.ID, Kind: api.OperationBackup, Backup: plan, TakeOver: r.TakeOver}, c.Now())
+		started.Node = survey.NodeName(u.Home)
+		started.Warnings, err = checkSchedule(v, u, plan)
+		if err != nil {
+			return nil, err
+		}
+		if others := slices.DeleteFunc(volumes.GroupOf(u).Names(), func(o string) bool { return o == name }); len(others) > 0 && r.Target.URL != "" {
+			started.Warnings = append(started.Warnings, "volume "+strings.Join(others, ", ")+" of the same service is not in this backup, and its own ones are of other moments")
+		}
+		volumes.Group{u}.Begin(api.VolumeOperation{ID: started.ID, Kind: api.OperationBackup, Backup: plan, TakeOver: r.TakeOver, ConfirmPrune: r.ConfirmPrune}, c.Now())
 		return volumes.Group{u}, nil
 	})
 	return started, err
@@ -106,24 +124,38 @@ func reader(c *control.Control, v *store.View, survey *volumes.Survey, ref strin
 
 // Backups returns those that a target has of a volume, the oldest first.
 func Backups(ctx context.Context, c *control.Control, name string, r api.BackupRequest) ([]api.VolumeSnapshot, error) {
-	v := c.View()
-	survey := volumes.NewSurvey(v)
+	survey := volumes.NewSurvey(c.View())
+	plan, all, err := listBackups(ctx, c, survey, name, r)
+	if err != nil {
+		return nil, err
+	}
+	if !plan.IsDirectory() {
+		return append([]api.VolumeSnapshot{}, all[0].snapshots...), nil
+	}
+	return mergeListings(survey, all), nil
+}
+
+// listBackups has the node of a request, or else each node that has backups, list them. At least one has succeeded.
+func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey, name string, r api.BackupRequest) (*api.BackupPlan, []listing, error) {
 	if !validName(name) {
-		return nil, control.NotFound(api.KindVolume, name)
+		return nil, nil, control.NotFound(api.KindVolume, name)
 	}
-	plan, err := planOf(r, survey.Volume(name), name)
+	u := survey.Volume(name)
+	plan, err := planOf(r, u, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	nodeID, err := reader(c, v, survey, r.Node, survey.Volume(name))
+	nodeID, err := reader(c, c.View(), survey, r.Node, u)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	found, err := c.Volumes.RunVolumeJob(ctx, nodeID, api.VolumeJob{Kind: api.JobListBackup, Volumes: []api.JobVolume{{Name: name}}, Backup: plan}, func(uint64) {})
-	if err != nil {
-		return nil, refuse("%v", err)
+	locations := locationsOf(u, plan)
+	others := locations
+	if r.Node != "" {
+		others = nil
 	}
-	return append([]api.VolumeSnapshot{}, found.Snapshots...), nil
+	all := listOnNodes(ctx, c, survey, name, plan, nodeID, others)
+	return plan, all, listingError(survey, all, locations)
 }
 
 // Restore begins to make a backup the data of a volume, which need not exist. What it has is set aside.
@@ -145,6 +177,13 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 	if err != nil {
 		return api.Started{}, err
 	}
+	to, warnings, err := restoreNode(ctx, c, survey, u, plan, r, to)
+	if err == nil && r.Partial {
+		err = needsUpgrade(survey, to, "restore a part of a backup")
+	}
+	if err != nil {
+		return api.Started{}, err
+	}
 	if why := refusals(v, volumes.Group{u})(to); why != "" && to != u.Home {
 		return api.Started{}, refuse("on node %s, %s; --node chooses another", survey.NodeName(to), why)
 	}
@@ -160,7 +199,7 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 	case !r.Force && u.Created && u.Home != to:
 		return api.Started{}, refuse(hasData, name, survey.NodeName(u.Home))
 	}
-	started := api.Started{ID: api.NewID(), Volumes: []string{name}, Node: survey.NodeName(to)}
+	started := api.Started{ID: api.NewID(), Volumes: []string{name}, Node: survey.NodeName(to), Warnings: warnings}
 	return started, update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := toRestore(v, survey, name, r.Force)
 		if err != nil {
@@ -171,6 +210,7 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 		}
 		u.Edit().State = api.VolumeReady
 		op := api.VolumeOperation{ID: started.ID, Kind: api.OperationRestore, From: u.Home, To: to, Limit: r.Limit, Backup: plan, Source: source, Snapshot: r.Snapshot}
+		op.Partial = r.Partial
 		volumes.Group{u}.Begin(op, c.Now())
 		return volumes.Group{u}, nil
 	})

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
@@ -190,10 +189,8 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 			}
 			u.SetHome(home, facts, c.Now())
 		}
-		if b := u.Backup; change.NoSchedule && b != nil {
-			b = api.Clone(b)
-			b.Plan.Every, b.EarlierAt, b.Problem = 0, time.Time{}, ""
-			u.Edit().Backup = b
+		if err := endSchedules(u, change); err != nil {
+			return nil, err
 		}
 		return volumes.Group{u}, relabel(u, change)
 	})

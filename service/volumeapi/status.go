@@ -124,7 +124,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 			s.Former = append(s.Former, api.FormerStatus{Node: survey.NodeName(h.NodeID), Volume: cmp.Or(h.Aside, u.Name), Until: h.Until})
 		}
 	}
-	s.Backup = backupStatus(u.Backup)
+	s.Backup, s.Backups = backupStatus(survey, u)
 	s.Warnings = unprotectedWarnings(u)
 	if u.State == api.VolumeShared && u.HostPath != "" {
 		s.State, s.PerNode = statePerNode, true

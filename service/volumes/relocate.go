@@ -232,9 +232,7 @@ func (g Group) Fail(why string, now time.Time) {
 			v.State = api.VolumeLocating // some node may have data, which a restore was to replace
 		}
 		if op.Scheduled {
-			b := api.Clone(v.Backup)
-			b.FailedAt, b.Problem = now, why
-			v.Backup = b
+			u.backupFailed(op, why, now)
 		}
 		u.end(why, true, now)
 	}

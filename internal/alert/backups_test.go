@@ -1,0 +1,33 @@
+package alert
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+)
+
+func TestAlertsOfEachBackupTarget(t *testing.T) {
+	now := time.Now()
+	fine := api.BackupStatus{Target: "/near", Every: time.Hour, At: now}
+	for _, c := range []struct {
+		second api.BackupStatus
+		want   []string
+	}{
+		{api.BackupStatus{Every: time.Hour, At: now}, nil},
+		{api.BackupStatus{Every: time.Hour, At: now.Add(-3 * time.Hour)}, []string{kindBackup}},
+		{api.BackupStatus{At: now, PruneProblem: "access denied"}, []string{kindBackupPrune}},
+		{api.BackupStatus{Every: time.Hour, At: now, Problem: "no route", Shrunk: "far smaller"}, []string{kindBackup, kindBackupShrunk}},
+		{api.BackupStatus{At: now.Add(-2 * api.RecentBackup), PruneProblem: "access denied"}, nil},
+	} {
+		v := api.VolumeStatus{Name: "data", Backup: &fine, Backups: []api.BackupStatus{fine, c.second, c.second}}
+		var got []string
+		for _, found := range (facts{now: now}).ofBackups(v) {
+			got = append(got, found.Kind)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%+v: alerts %q, want %q", c.second, got, c.want)
+		}
+	}
+}

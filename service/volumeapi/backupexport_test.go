@@ -1,0 +1,4 @@
+package volumeapi
+
+// BackupWarningsForMove is for the tests in package volumeapi_test.
+var BackupWarningsForMove = backupWarningsForMove

@@ -1,0 +1,84 @@
+package volumeapi
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/control"
+	"shoal/service/volumes"
+)
+
+// RemoveBackups removes backups of a volume from a target, with the data that only they need.
+func RemoveBackups(ctx context.Context, c *control.Control, name string, r api.BackupRequest) (api.BackupsRemoved, error) {
+	var removed api.BackupsRemoved
+	if len(r.Remove) == 0 {
+		return removed, control.Invalid("no backup is named: use --backup ID")
+	}
+	survey := volumes.NewSurvey(c.View())
+	plan, all, err := listBackups(ctx, c, survey, name, r)
+	if err != nil {
+		return removed, err
+	}
+	byNode := map[string][]string{}
+	for _, id := range r.Remove {
+		nodeID, _ := holderOf(all, id)
+		switch {
+		case id == "":
+			return removed, control.Invalid("--backup is empty: it must be the ID of a backup")
+		case nodeID == "":
+			return removed, notListed(survey, all, locationsOf(survey.Volume(name), plan), name, id)
+		}
+		if err := needsUpgrade(survey, nodeID, "remove backups"); err != nil {
+			return removed, err
+		}
+		byNode[nodeID] = append(byNode[nodeID], id)
+	}
+	for _, nodeID := range slices.Sorted(maps.Keys(byNode)) {
+		job := api.VolumeJob{
+			Kind:       api.JobRemoveBackup,
+			Volumes:    []api.JobVolume{{Name: name}},
+			Backup:     plan,
+			ClusterID:  c.View().Cluster().ID,
+			TakeOver:   r.TakeOver,
+			Remove:     byNode[nodeID],
+			RemoveLast: r.Force,
+		}
+		err := removeOnNode(ctx, c, nodeID, job, &removed)
+		if err != nil && len(removed.IDs) == 0 {
+			return removed, err
+		}
+		if err != nil {
+			removed.Problem = err.Error()
+			break
+		}
+	}
+	return removed, nil
+}
+
+// removeOnNode runs a job that removes backups, and adds its result to removed and to the volume's record.
+func removeOnNode(ctx context.Context, c *control.Control, nodeID string, job api.VolumeJob, removed *api.BackupsRemoved) error {
+	result, err := c.Volumes.RunVolumeJob(ctx, nodeID, job, func(uint64) {})
+	if err != nil {
+		return refuse("%v", err)
+	}
+	report := result.Repository
+	if report == nil {
+		return refuse("node %s did not say which backups it has removed: look into its log", control.NodeName(c.View(), nodeID))
+	}
+	removed.IDs = append(removed.IDs, report.Removed...)
+	removed.Freed += report.Freed
+	if report.PruneProblem != "" {
+		removed.Problem = report.PruneProblem
+	}
+	return update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
+		u := survey.Volume(job.Volumes[0].Name)
+		if u == nil || u.BackupTo(job.Backup) == nil {
+			return nil, nil
+		}
+		u.BackupsRemoved(job.Backup, nodeID, result)
+		return volumes.Group{u}, nil
+	})
+}

@@ -1,0 +1,67 @@
+package volumes
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+)
+
+func TestOnlyAPersonEndsSparing(t *testing.T) {
+	keep := api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Keep: 2}
+	schedule := keep
+	schedule.Every = time.Hour
+	for name, c := range map[string]struct {
+		op   api.VolumeOperation
+		ends bool
+	}{
+		"a script with --keep": {api.VolumeOperation{Backup: &keep}, false},
+		"the schedule":         {api.VolumeOperation{Backup: &schedule, Scheduled: true}, false},
+		"a confirmation":       {api.VolumeOperation{Backup: &keep, ConfirmPrune: true}, true},
+		"a new schedule":       {api.VolumeOperation{Backup: &schedule}, true},
+	} {
+		other := api.VolumeBackup{Plan: keep, At: time.Now()}
+		u := &Use{Volume: &api.Volume{Created: true, Backup: &api.VolumeBackup{}, OtherBackups: []api.VolumeBackup{other}}}
+		u.spareBackups()
+		job := new(planner).planForJob(u, &c.op)
+		after := recordAfter(*u.BackupTo(&keep), &c.op, result{}, "n1")
+		if (job.Keep == 2) != c.ends || (after.Plan.Keep == 2) != c.ends || after.EarlierAt.IsZero() != c.ends {
+			t.Errorf("%s: the node is to keep %d, and the record is %+v", name, job.Keep, after)
+		}
+	}
+}
+
+func TestRecordFollowsTheRepository(t *testing.T) {
+	b := api.VolumeBackup{Plan: api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Every: time.Hour, Keep: 2}}
+	for i, step := range []struct {
+		node            string
+		report          *api.RepositoryReport
+		problem, shrunk string
+		nodes           []string
+	}{
+		{"n1", &api.RepositoryReport{ID: "a", PruneProblem: "denied"}, "denied", "", []string{"n1"}},
+		{"n1", &api.RepositoryReport{ID: "a", Shrunk: "smaller"}, "denied", "smaller", []string{"n1"}},
+		{"n2", nil, "denied", "smaller", []string{"n1", "n2"}},                             // an older node
+		{"n3", &api.RepositoryReport{ID: "a", Pruned: true}, "", "", []string{"n2", "n3"}}, // it shares the directory of n1
+	} {
+		op := api.VolumeOperation{Backup: &b.Plan, Scheduled: true}
+		b = recordAfter(b, &op, result{JobResult: api.JobResult{Repository: step.report}}, step.node)
+		var nodes []string
+		for _, l := range b.Locations {
+			nodes = append(nodes, l.NodeID)
+		}
+		if b.PruneProblem != step.problem || b.Shrunk != step.shrunk || !slices.Equal(nodes, step.nodes) {
+			t.Errorf("step %d: %+v", i, b)
+		}
+	}
+}
+
+func TestBackupsOfAnEarlierReleaseGetTheirLocation(t *testing.T) {
+	b := &api.VolumeBackup{Plan: api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}}, At: time.Now()}
+	u := &Use{Volume: &api.Volume{Home: "n1", Backup: b}}
+	u.noteLocations()
+	if got := u.Backup.Locations; len(got) != 1 || got[0].NodeID != "n1" {
+		t.Errorf("%+v", got)
+	}
+}
