@@ -81,6 +81,7 @@ var parts = []struct {
 	{"cli/compose", []string{"internal/nearest", "service/autoscale"}, "it only converts files into specs"},
 	{"cli/login", []string{"cli/compose", "internal/access", engine}, "it keeps logins, and knows no commands"},
 	{"cli/command", []string{"cli/compose", "cli/flags", "cli/format", "cli/login", "internal/access", "internal/build", engine}, "what all commands share depends on none of them"},
+	{"cli/volume", []string{"cli", "task/volume/backup", "task/volume/target", "task/volume/tree", engine}, "it is an ordinary API client, and also reads backups without a cluster"},
 	{"cli", []string{"internal/access", "cli/compose", "internal/doctor", "internal/policy/report", "internal/nearest", "internal/build", "service/autoscale", "service/quota", engine}, "the command line is an ordinary API client"},
 }
 

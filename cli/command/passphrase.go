@@ -1,18 +1,24 @@
 package command
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/term"
 
+	"shoal/cli/compose"
 	"shoal/cli/flags"
 )
 
 // passphraseVariable has the passphrase of backups, for scripts.
 const passphraseVariable = "SHOAL_BACKUP_PASSPHRASE"
+
+// byteOrderMark is what editors on Windows put at the start of a text.
+const byteOrderMark = "\uFEFF"
 
 // PassphraseFlag is the flag that Passphrase reads.
 func PassphraseFlag() *flags.Flag {
@@ -25,39 +31,78 @@ func (c *CLI) AtTerminal() bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
+// Passphrase is the passphrase of backups. White space and a byte order mark around it are not part of it,
+// wherever it comes from.
+type Passphrase struct {
+	// Spellings has the passphrase first. Any others are what earlier releases made of the same input, and
+	// open the backups of those releases.
+	Spellings []string
+	// Earlier is the spelling that earlier releases took from the same source.
+	Earlier string
+}
+
+// Text returns the passphrase for a new backup.
+func (p Passphrase) Text() string { return p.Spellings[0] }
+
+// newPassphrase returns the passphrase in a text. Earlier releases removed only line ends from a file, and all
+// surrounding white space from the variable.
+func newPassphrase(text string, isVariable bool) Passphrase {
+	unmarked := strings.TrimPrefix(text, byteOrderMark)
+	asFile := strings.TrimRight(unmarked, "\r\n")
+	asVariable := strings.TrimSpace(text)
+	p := Passphrase{Earlier: asFile}
+	if isVariable && asVariable != "" {
+		p.Earlier = asVariable
+	}
+	for _, spelling := range []string{strings.TrimSpace(unmarked), asFile, asVariable} {
+		if spelling != "" && !slices.Contains(p.Spellings, spelling) {
+			p.Spellings = append(p.Spellings, spelling)
+		}
+	}
+	return p
+}
+
 // Passphrase returns the passphrase of a backup. For a new backup the terminal asks for it twice, and not at
 // all if the input is busy with the backup itself.
-func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (string, error) {
+func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (Passphrase, error) {
 	if path := in.Text("passphrase-file"); path != "" {
 		return passphraseFrom(path)
 	}
-	if text := Env(passphraseVariable, ""); text != "" {
-		return text, nil
+	if Env(passphraseVariable, "") != "" {
+		return newPassphrase(os.Getenv(passphraseVariable), true), nil
 	}
 	if inputBusy || !c.AtTerminal() {
-		return "", errors.New("no passphrase: use --passphrase-file, or " + passphraseVariable)
+		return Passphrase{}, errors.New("no passphrase: use --passphrase-file, or " + passphraseVariable)
 	}
 	text, err := c.readHidden("Passphrase: ")
 	if err != nil || !isNew {
-		return text, err
+		return newPassphrase(text, false), err
 	}
 	again, err := c.readHidden("Repeat it: ")
 	if err == nil && again != text {
 		err = errors.New("the two passphrases differ")
 	}
-	return text, err
+	return newPassphrase(text, false), err
 }
 
-func passphraseFrom(path string) (string, error) {
-	raw, err := ReadText(path)
+func passphraseFrom(path string) (Passphrase, error) {
+	raw, err := os.ReadFile(path)
 	if err != nil {
-		return "", fmt.Errorf("--passphrase-file: %w", err)
+		return Passphrase{}, fmt.Errorf("--passphrase-file: %w", err)
 	}
-	text := strings.TrimRight(string(raw), "\r\n")
-	if text == "" {
-		return "", fmt.Errorf("--passphrase-file %s is empty", path)
+	text, err := compose.Text(path, raw)
+	if err != nil {
+		return Passphrase{}, fmt.Errorf("--passphrase-file: %w", err)
 	}
-	return text, nil
+	// Text removes the mark, but a variable that was filled from this file has it.
+	if bytes.HasPrefix(raw, []byte(byteOrderMark)) {
+		text = raw
+	}
+	p := newPassphrase(string(text), false)
+	if p.Earlier == "" {
+		return Passphrase{}, fmt.Errorf("--passphrase-file %s is empty", path)
+	}
+	return p, nil
 }
 
 // readHidden reads one line from the terminal without echo. The prompt is not on stdout, where the backup may go.

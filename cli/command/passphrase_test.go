@@ -3,7 +3,10 @@ package command
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+
+	"shoal/cli/flags"
 )
 
 // TestPassphraseFile: the file is as an editor, or PowerShell's redirection, saves it.
@@ -16,8 +19,43 @@ func TestPassphraseFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := passphraseFrom(path); err != nil || got != "sesam öffne dich" {
+		if got, err := passphraseFrom(path); err != nil || got.Earlier != "sesam öffne dich" || got.Text() != "sesam öffne dich" {
 			t.Errorf("%s: %q, %v", name, got, err)
+		}
+	}
+}
+
+// TestPassphraseSources checks that a file and the variable mean the same, and that both still open the backups
+// that earlier releases made with either.
+func TestPassphraseSources(t *testing.T) {
+	for _, c := range []struct{ text, earlierFile, earlierVariable string }{
+		{"correct horse \n", "correct horse ", "correct horse"},
+		{"\t correct horse\r\n", "\t correct horse", "correct horse"},
+		{"\ufeffcorrect horse", "correct horse", "\ufeffcorrect horse"},
+	} {
+		path := filepath.Join(t.TempDir(), "passphrase")
+		if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		file, err := passphraseFrom(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv(passphraseVariable, c.text)
+		variable, err := new(CLI).Passphrase(Input{Set: flags.Set{PassphraseFlag()}}, true, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if file.Text() != "correct horse" || variable.Text() != "correct horse" {
+			t.Errorf("%q: the file means %q, and the variable %q", c.text, file.Text(), variable.Text())
+		}
+		if file.Earlier != c.earlierFile || variable.Earlier != c.earlierVariable {
+			t.Errorf("%q: older daemons get %q and %q", c.text, file.Earlier, variable.Earlier)
+		}
+		for _, p := range []Passphrase{file, variable} {
+			if !slices.Contains(p.Spellings, c.earlierFile) || !slices.Contains(p.Spellings, c.earlierVariable) {
+				t.Errorf("%q: the spellings %q do not open all earlier backups", c.text, p.Spellings)
+			}
 		}
 	}
 }

@@ -63,7 +63,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if len(passphrase) < minPassphrase {
+	if len(passphrase.Earlier) < minPassphrase {
 		return fmt.Errorf("the passphrase is too short: whoever guesses it has all secrets of the cluster; use %d characters or more", minPassphrase)
 	}
 	response, err := cli.Send(ctx, http.MethodGet, "/shoal/backup", "", nil)
@@ -73,7 +73,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	defer response.Body.Close()
 	var h backup.Header
 	save := func(w io.Writer) (err error) {
-		h, err = sealBackup(w, response.Body, passphrase)
+		h, err = sealBackup(w, response.Body, passphrase.Text())
 		return err
 	}
 	if path == "-" {

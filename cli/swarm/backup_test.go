@@ -46,6 +46,9 @@ func TestSealedBackup(t *testing.T) {
 	if got, err := open(file.Bytes(), "right"); err != nil || got != text {
 		t.Errorf("%q, %v", got, err)
 	}
+	if _, err := unsealBackup(bytes.NewReader(file.Bytes()), "wrong", "right"); err != nil {
+		t.Errorf("the second spelling was not tried: %v", err)
+	}
 	changed := bytes.Clone(file.Bytes())
 	changed[len(changed)-20]++
 	for name, c := range map[string]struct {

@@ -65,7 +65,7 @@ func withBackup(cli *command.CLI, in command.Input, use func(plain *openedBackup
 	if err != nil {
 		return err
 	}
-	plain, err := unsealBackup(r, passphrase)
+	plain, err := unsealBackup(r, passphrase.Spellings...)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -73,12 +73,17 @@ func withBackup(cli *command.CLI, in command.Input, use func(plain *openedBackup
 	return use(plain)
 }
 
-func unsealBackup(r io.Reader, passphrase string) (*openedBackup, error) {
-	id, err := age.NewScryptIdentity(passphrase)
-	if err != nil {
-		return nil, err
+// unsealBackup opens a backup with the first spelling of the passphrase that fits.
+func unsealBackup(r io.Reader, spellings ...string) (*openedBackup, error) {
+	var ids []age.Identity
+	for _, spelling := range spellings {
+		id, err := age.NewScryptIdentity(spelling)
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, id)
 	}
-	plain, err := age.Decrypt(r, id)
+	plain, err := age.Decrypt(r, ids...)
 	if errors.Is(err, age.ErrIncorrectIdentity) {
 		return nil, errors.New("wrong passphrase")
 	}

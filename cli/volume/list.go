@@ -57,7 +57,7 @@ func table(all []api.VolumeStatus) format.Table {
 			row["Size"] = size(*s.Bytes)
 		}
 		if s.Backup != nil {
-			row["Backup"] = ago(s.Backup.At)
+			row["Backup"] = backupAge(s.LastBackup())
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -94,11 +94,51 @@ func problems(s api.VolumeStatus) (out []string) {
 			out = append(out, "the last copy to "+c.Node+" failed: "+c.Problem)
 		}
 	}
-	if s.Backup != nil && s.Backup.Problem != "" {
-		out = append(out, "the last backup failed: "+s.Backup.Problem)
+	for _, b := range s.AllBackups() {
+		switch {
+		case b.Problem == "":
+		case len(s.Backups) > 1:
+			out = append(out, "the last backup to "+b.Target+" failed: "+b.Problem)
+		default:
+			out = append(out, "the last backup failed: "+b.Problem)
+		}
+	}
+	return append(out, pruneProblems(s)...)
+}
+
+// pruneProblems says for each target why its old backups are not removed.
+func pruneProblems(s api.VolumeStatus) (out []string) {
+	for _, b := range s.BackupsInUse(time.Now()) {
+		if why, remedy := s.NotPruned(b); why != "" {
+			out = append(out, "old backups are not removed from "+b.Target+": "+why+"; "+remedy)
+		}
 	}
 	return out
 }
+
+// backupAge is like ago, for a time that is zero if all backups were removed.
+func backupAge(t time.Time) string {
+	if t.IsZero() {
+		return "none left"
+	}
+	return ago(t)
+}
+
+// location says which node has backups in a directory.
+func location(l api.BackupLocationStatus) string {
+	text := l.Node + ", up to " + utc(l.At)
+	switch {
+	case l.Removed:
+		text += "; the node has left the cluster"
+	case l.Down:
+		text += "; the node is down"
+	case l.Storage == api.StorageOfData:
+		text += "; on the disk of its volumes"
+	}
+	return text
+}
+
+func utc(t time.Time) string { return t.UTC().Format(time.DateTime + " MST") }
 
 func ago(t time.Time) string { return strings.ToLower(units.HumanDuration(time.Since(t))) + " ago" }
 
@@ -125,8 +165,11 @@ func page(s api.VolumeStatus) *format.Page {
 	if s.CopyEvery > 0 {
 		line("Copies", copies(s)+", every "+span(s.CopyEvery))
 	}
-	if b := s.Backup; b != nil {
-		line("Backup", ago(b.At)+"; "+schedule(b))
+	for _, b := range s.AllBackups() {
+		line("Backup", backupAge(b.At)+"; "+schedule(&b))
+		for _, l := range b.Locations {
+			line("Stored on", location(l))
+		}
 		if !b.VerifiedAt.IsZero() {
 			line("Verified", ago(b.VerifiedAt))
 		}

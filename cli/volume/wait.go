@@ -13,6 +13,7 @@ import (
 	"shoal/cli/command"
 	"shoal/internal/api"
 	"shoal/internal/notify"
+	"shoal/task/volume/backup"
 )
 
 const (
@@ -51,13 +52,23 @@ func start(ctx context.Context, cli *command.CLI, path string, request any, deta
 	if err := cli.Ask(ctx, http.MethodPost, path, request, &started); err != nil {
 		return err
 	}
+	return follow(ctx, cli, started, detach)
+}
+
+// follow shows the progress of an operation until it has ended.
+func follow(ctx context.Context, cli *command.CLI, started api.Started, detach bool) error {
 	cli.Warn(started.Warnings)
 	if detach {
 		fmt.Fprintln(cli.Out, strings.Join(started.Volumes, "\n"))
 		return nil
 	}
 	p := &progress{cli: cli, started: started, names: strings.Join(started.Volumes, ", ")}
-	return watch(ctx, cli, started.Volumes[0], p.show)
+	if err := watch(ctx, cli, started.Volumes[0], p.show); err != nil || !p.isIncomplete {
+		return err
+	}
+	return command.ExitError{Code: exitIncomplete, Msg: fmt.Sprintf(
+		`Volume %s is incomplete. What is left of a damaged file, if anything, is in NAME%s, and "shoal volume backup-files --damaged" lists all such files.`,
+		p.names, backup.DamagedSuffix)}
 }
 
 // progress prints a line for each step of an operation.
@@ -69,6 +80,8 @@ type progress struct {
 	step      string
 	shown     time.Time // when the last line was printed
 	completed time.Time // when the operation was first seen to be
+	// isIncomplete is set after a restore that left out damaged files.
+	isIncomplete bool
 }
 
 func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
@@ -89,10 +102,9 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 	default:
 		p.completed = time.Now()
 		fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, s.Outcome.Text)
-		if b := s.Backup; s.Outcome.Kind == api.OperationBackup {
-			if b.Every > 0 {
-				fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, schedule(b))
-			}
+		p.isIncomplete = s.Outcome.Kind == api.OperationRestore && strings.Contains(s.Outcome.Text, api.PartialRestore)
+		if s.Outcome.Kind == api.OperationBackup {
+			p.showTargets(s)
 			return true, nil
 		}
 	}
@@ -104,6 +116,23 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 		return true, nil
 	}
 	return false, nil
+}
+
+// showTargets prints the schedules of a volume after a backup, and what is wrong with its targets.
+func (p *progress) showTargets(s *api.VolumeStatus) {
+	for _, b := range s.AllBackups() {
+		if b.Every > 0 {
+			fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, schedule(&b))
+		}
+		for _, l := range b.Locations {
+			if l.Storage == api.StorageOfData && l.Node == s.Node && l.At.Equal(s.LastBackup()) {
+				fmt.Fprintf(p.cli.Err, "Warning: %s is on the same disk of node %s as volume %s: if that disk fails, the backups are lost with the data.\n", b.Target, l.Node, s.Name)
+			}
+		}
+	}
+	for _, problem := range pruneProblems(*s) {
+		fmt.Fprintf(p.cli.Err, "Warning: %s.\n", problem)
+	}
 }
 
 func (p *progress) showStep(s *api.VolumeStatus) {

@@ -76,6 +76,21 @@ func TestVolumeBackups(t *testing.T) {
 	testbed.Must(t, other.Shoal("volume", "update", "--force", "--home", "h2", "shop_data"))
 	refused(t, with(other, passphrase, "backup", "shop_data", ssh.Dir), "another cluster", "--take-over")
 
+	// Without a daemon, the binary reads the backups.
+	out := filepath.Join(t.TempDir(), "out")
+	alone := func(args ...string) string {
+		env := []string{"env", "SHOAL_BACKUP_PASSPHRASE= " + passphrase + " ", "SHOAL_HOST=unix://" + filepath.Join(dir, "no.sock"), other.ShoalBinary(), "volume"}
+		return testbed.Must(t, other.Run(t.Context(), slices.Concat(env, args)...))
+	}
+	contains(t, alone("backups", "-q", "shop_data", ssh.Dir), "1-")
+	contains(t, alone("backup-files", "--ssh-key", key, "shop_data", ssh.Config.URL), "dump", "log")
+	contains(t, alone("backup-extract", "-o", out, "shop_data", ssh.Dir, "dump"), "Extracted 1 file")
+	if dump, err := os.ReadFile(filepath.Join(out, "dump")); err != nil || strings.Count(string(dump), "\n") < written {
+		t.Errorf("the extracted file has %d bytes: %v", len(dump), err)
+	}
+	last := strings.TrimSpace(testbed.Must(t, h.Shoal("volume", "backups", "-q", "shop_data")))
+	refused(t, h.Shoal("volume", "backup-rm", "--backup", last, "shop_data"), "no whole backup", "--force")
+
 	// A volume that is gone is not replaced by an empty one.
 	refused(t, h.Shoal("volume", "restore", "shop_data"), "has data on node h1", "--force")
 	testbed.Must(t, h.Shoal("service", "stop", "shop_db"))

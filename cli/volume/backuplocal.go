@@ -1,0 +1,231 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/format"
+	"shoal/internal/api"
+	"shoal/task/volume/backup"
+	"shoal/task/volume/target"
+	"shoal/task/volume/tree"
+)
+
+// The commands of this file read a target from this machine. They need no daemon, and write nothing to the target.
+
+var volumeTargetPaths = command.Arity{Min: 2, Max: -1}
+
+func filesFlags() flags.Set {
+	return targetFlags(
+		backupIDFlag(),
+		flags.Bool("damaged", "", "Read the data, and list only the files that cannot be restored"),
+		flags.Text("format", "", format.Usage),
+		flags.Bool("quiet", "q", "Only display paths"),
+	)
+}
+
+func extractFlags() flags.Set {
+	return targetFlags(backupIDFlag(), flags.Text("output", "o", "Directory to write to; it must be empty or not exist"), partialFlag(), limitFlag())
+}
+
+// withRepository opens the backups of a volume for reading, and calls use with them.
+func withRepository(ctx context.Context, name string, plan api.BackupPlan, use func(*backup.Repository) error) error {
+	url := plan.Target.URL
+	if !strings.Contains(url, ":") || filepath.VolumeName(url) != "" {
+		absolute, err := filepath.Abs(url)
+		if err != nil {
+			return err
+		}
+		// A target's path starts with a slash, which on Windows means the current drive.
+		current, _ := filepath.Abs(".")
+		if !strings.EqualFold(filepath.VolumeName(absolute), filepath.VolumeName(current)) {
+			return fmt.Errorf("target %s is on another drive: change to that drive first", url)
+		}
+		plan.Target.URL = filepath.ToSlash(strings.TrimPrefix(absolute, filepath.VolumeName(absolute)))
+	}
+	store, err := target.Open(ctx, target.ConfigOf(plan.Target))
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	repository, err := backup.Open(ctx, store, backup.Options{Volume: name, Passphrase: plan.Passphrase, OtherPassphrases: otherSpellings(plan)})
+	if errors.Is(err, fs.ErrPermission) && plan.IsDirectory() {
+		return fmt.Errorf("%w; the daemon writes backups that only root can read: run this as root, or on a copy that you own", err)
+	}
+	if err != nil {
+		return err
+	}
+	return use(repository)
+}
+
+func otherSpellings(plan api.BackupPlan) (others []string) {
+	for _, spelling := range plan.Spellings {
+		if spelling != plan.Passphrase {
+			others = append(others, spelling)
+		}
+	}
+	return others
+}
+
+func listLocally(ctx context.Context, name string, plan api.BackupPlan) (all []api.VolumeSnapshot, err error) {
+	err = withRepository(ctx, name, plan, func(repository *backup.Repository) error {
+		list, err := repository.List(ctx)
+		all = list.DescribeAll()
+		return err
+	})
+	return all, err
+}
+
+// warnIfShrunk warns if a backup is far smaller than earlier ones.
+func warnIfShrunk(ctx context.Context, cli *command.CLI, repository *backup.Repository, s backup.Snapshot) {
+	list, err := repository.List(ctx)
+	if err != nil {
+		fmt.Fprintf(cli.Err, "Warning: cannot compare the backup with earlier ones: %v\n", err)
+	}
+	if shrunk := list.Describe(s).Shrunk; shrunk != "" {
+		fmt.Fprintf(cli.Err, "Warning: %s; --backup chooses another one.\n", shrunk)
+	}
+}
+
+func runBackupFiles(ctx context.Context, cli *command.CLI, in command.Input) error {
+	r, err := request(cli, in, false)
+	if err != nil {
+		return err
+	}
+	id := cmp.Or(in.Text("backup"), backup.Latest)
+	options := backup.ReadOptions{Paths: in.Args[2:], Partial: true}
+	return withRepository(ctx, in.Args[0], r.BackupPlan, func(repository *backup.Repository) error {
+		if in.Bool("damaged") {
+			return listDamaged(ctx, cli, in, repository, id, options)
+		}
+		s, files, damage, err := repository.Files(ctx, id, options)
+		if err != nil {
+			return err
+		}
+		warnIfShrunk(ctx, cli, repository, s)
+		if err := fileTable(files).Write(cli.Out, command.ListFormat(in, "{{.Path}}")); err != nil {
+			return err
+		}
+		return incomplete(s, damage)
+	})
+}
+
+func listDamaged(ctx context.Context, cli *command.CLI, in command.Input, repository *backup.Repository, id string, options backup.ReadOptions) error {
+	s, stats, err := repository.Verify(ctx, id, options)
+	if err != nil {
+		return err
+	}
+	t := format.Table{Headers: map[string]string{"Lost": "LOST", "Path": "PATH"}, Default: "{{.Lost}}\t{{.Path}}"}
+	for _, f := range stats.Damage.Files {
+		t.Rows = append(t.Rows, format.Row{"Lost": size(uint64(f.Lost)), "Path": f.Path})
+	}
+	if err := t.Write(cli.Out, command.ListFormat(in, "{{.Path}}")); err != nil {
+		return err
+	}
+	return incomplete(s, stats.Damage)
+}
+
+// incomplete returns the error that ends a command which could read only a part of a backup, or nil.
+func incomplete(s backup.Snapshot, damage backup.Damage) error {
+	if !damage.Any() {
+		return nil
+	}
+	return command.ExitError{Code: exitIncomplete, Msg: fmt.Sprintf("Backup %s is damaged: %s.", s.ID, damage.Summary(3))}
+}
+
+func fileTable(files []tree.File) format.Table {
+	kinds := map[tree.Kind]string{
+		tree.Directory:   "directory",
+		tree.Regular:     "file",
+		tree.Symlink:     "symlink",
+		tree.Hardlink:    "hardlink",
+		tree.Fifo:        "pipe",
+		tree.Socket:      "socket",
+		tree.CharDevice:  "device",
+		tree.BlockDevice: "device",
+	}
+	t := format.Table{
+		Headers: map[string]string{"Type": "TYPE", "Mode": "MODE", "Owner": "OWNER", "Size": "SIZE", "Bytes": "BYTES", "Modified": "MODIFIED", "Path": "PATH", "Target": "TARGET"},
+		Default: "{{.Type}}\t{{.Mode}}\t{{.Owner}}\t{{.Size}}\t{{.Modified}}\t{{.Path}}",
+	}
+	entries := make(map[string]*tree.Entry, len(files))
+	for i, f := range files {
+		entries[f.Path] = &files[i].Entry
+		if f.Path == tree.Root {
+			continue
+		}
+		e := &f.Entry
+		if first := entries[f.Target]; f.Kind == tree.Hardlink && first != nil {
+			e = first // A hard link has no metadata of its own.
+		}
+		t.Rows = append(t.Rows, format.Row{
+			"Type":     kinds[f.Kind],
+			"Mode":     fmt.Sprintf("%04o", e.Mode),
+			"Owner":    fmt.Sprintf("%d:%d", e.UID, e.GID),
+			"Size":     size(uint64(e.Size)),
+			"Bytes":    e.Size,
+			"Modified": utc(time.Unix(0, e.Mtime)),
+			"Path":     f.Path,
+			"Target":   f.Target,
+		})
+	}
+	return t
+}
+
+func runBackupExtract(ctx context.Context, cli *command.CLI, in command.Input) error {
+	dir := in.Text("output")
+	if dir == "" {
+		return errors.New("--output is missing: name the directory that gets the files")
+	}
+	r, err := request(cli, in, false)
+	if err != nil {
+		return err
+	}
+	options := backup.ReadOptions{Paths: in.Args[2:], Partial: in.Bool("partial"), Limit: int64(flags.Get[uint64](in.Set, "limit"))}
+	return withRepository(ctx, in.Args[0], r.BackupPlan, func(repository *backup.Repository) error {
+		done, err := repository.Extract(ctx, cmp.Or(in.Text("backup"), backup.Latest), dir, options)
+		if errors.Is(err, backup.ErrPartlyReadable) {
+			return fmt.Errorf("nothing was extracted: %w; add --partial to extract the rest, or choose another backup with --backup", err)
+		}
+		if err != nil {
+			return err
+		}
+		s := done.Snapshot
+		fmt.Fprintf(cli.Out, "Extracted %s (%s) from backup %s of %s to %s.\n", countFiles(done.Files), size(uint64(done.Stats.Processed)), s.ID, utc(s.Time), dir)
+		warnIfShrunk(ctx, cli, repository, s)
+		cli.Warn(notKept(done))
+		return incomplete(s, done.Stats.Damage)
+	})
+}
+
+// notKept says what an extraction has left out.
+func notKept(done backup.Extracted) (lines []string) {
+	add := func(n int, text string) {
+		if n > 0 {
+			lines = append(lines, fmt.Sprintf(text, countFiles(n)))
+		}
+	}
+	add(done.Owners, "The owners and setuid bits of %s were not kept: that needs root, and a file system that has owners.")
+	add(done.Modes, "The permissions or times of %s were not kept: the file system refused them.")
+	add(done.Xattrs, "The extended attributes of %s, such as ACLs and capabilities, were not kept.")
+	add(done.Links, "Links were left out (%s): the file system refused them.")
+	add(done.Special, `Devices, sockets and named pipes were left out (%s): only "shoal volume restore" creates them.`)
+	for _, f := range done.Stats.Damage.Files {
+		if f.KeptAs == "" {
+			lines = append(lines, fmt.Sprintf("Missing: %q", f.Path))
+		} else {
+			lines = append(lines, fmt.Sprintf("Damaged: %q has zeros in place of %s", f.KeptAs, size(uint64(f.Lost))))
+		}
+	}
+	return lines
+}
+
+func countFiles(n int) string { return fmt.Sprintf("%d %s", n, format.Plural(n, "file")) }
