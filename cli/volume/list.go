@@ -93,6 +93,9 @@ func problems(s api.VolumeStatus) (out []string) {
 		if c.Problem != "" {
 			out = append(out, "the last copy to "+c.Node+" failed: "+c.Problem)
 		}
+		if c.Warning != "" {
+			out = append(out, "the volume replica on "+c.Node+" is not complete: "+c.Warning)
+		}
 	}
 	for _, b := range s.AllBackups() {
 		switch {
@@ -103,7 +106,7 @@ func problems(s api.VolumeStatus) (out []string) {
 			out = append(out, "the last backup failed: "+b.Problem)
 		}
 	}
-	return append(out, pruneProblems(s)...)
+	return slices.Concat(out, pruneProblems(s), s.Warnings)
 }
 
 // pruneProblems says for each target why its old backups are not removed.

@@ -54,7 +54,7 @@ func listTrash(ctx context.Context, cli *command.CLI, in command.Input) error {
 		Default: "{{.Name}}\t{{.Volume}}\t{{.Node}}\t{{.Size}}\t{{.Expires}}\t{{.Reason}}",
 	}
 	for _, e := range all {
-		row := format.Row{"Name": e.Name, "Volume": e.Volume, "Node": e.Node, "Size": "", "Deleted": utcTime(e.DeletedAt), "Expires": utcTime(e.ExpiresAt), "Reason": e.Reason}
+		row := format.Row{"Name": e.Name, "Volume": e.Volume, "Node": e.Node, "Size": "", "Deleted": utcIfKnown(e.DeletedAt), "Expires": utcIfKnown(e.ExpiresAt), "Reason": e.Reason}
 		if e.Bytes != nil {
 			row["Size"] = size(*e.Bytes)
 		}
@@ -72,7 +72,7 @@ func noteTrash(ctx context.Context, cli *command.CLI, in command.Input) {
 		return
 	}
 	for _, e := range all[max(0, len(all)-shown):] {
-		fmt.Fprintf(cli.Err, "In the trash of %s until %s: %s\n", e.Node, utcTime(e.ExpiresAt), e.Name)
+		fmt.Fprintf(cli.Err, "In the trash of %s until %s: %s\n", e.Node, utcIfKnown(e.ExpiresAt), e.Name)
 	}
 	if len(all) > shown {
 		fmt.Fprintf(cli.Err, "The trash has %d more. ", len(all)-shown)
@@ -80,9 +80,9 @@ func noteTrash(ctx context.Context, cli *command.CLI, in command.Input) {
 	fmt.Fprintln(cli.Err, `"shoal volume ls --trash" shows details, and "shoal volume undelete NAME" restores data.`)
 }
 
-func utcTime(t time.Time) string {
+func utcIfKnown(t time.Time) string {
 	if t.IsZero() {
 		return "unknown"
 	}
-	return t.UTC().Format(time.DateTime + " MST")
+	return utc(t)
 }

@@ -93,10 +93,6 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/update", change, nil) })
 }
 
-func runConfirm(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/confirm", nil, nil) })
-}
-
 func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/cancel", nil, nil) })
 }

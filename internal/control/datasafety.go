@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -49,7 +50,7 @@ func dataSafetySetting(v *store.View) string {
 		}
 	}
 	for volume := range v.Volumes.All() {
-		stored := volume.Backup != nil && volume.Backup.Plan.Target.S3Addressing != ""
+		stored := slices.ContainsFunc(volume.Backups(), func(b api.VolumeBackup) bool { return b.Plan.Target.S3Addressing != "" })
 		op := volume.Operation
 		running := op != nil && op.Backup != nil && op.Backup.Target.S3Addressing != ""
 		if stored || running {

@@ -85,6 +85,9 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		case !survey.Up(u.Home):
 			return nil, refuse("volume %s cannot be backed up: %s", name, survey.Away(u.Home))
 		}
+		if err := control.BackupTargetKnown(v, plan.Target); err != nil {
+			return nil, err
+		}
 		if r.ConfirmPrune {
 			if err := checkConfirmation(survey, u, plan); err != nil {
 				return nil, err
@@ -98,6 +101,10 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		if others := slices.DeleteFunc(volumes.GroupOf(u).Names(), func(o string) bool { return o == name }); len(others) > 0 && r.Target.URL != "" {
 			started.Warnings = append(started.Warnings, "volume "+strings.Join(others, ", ")+" of the same service is not in this backup, and its own ones are of other moments")
 		}
+		if plan.Every > 0 {
+			started.Warnings = append(started.Warnings, plan.Target.ScheduleWarnings()...)
+		}
+		started.Warnings = append(started.Warnings, unprotectedWarnings(u)...)
 		volumes.Group{u}.Begin(api.VolumeOperation{ID: started.ID, Kind: api.OperationBackup, Backup: plan, TakeOver: r.TakeOver, ConfirmPrune: r.ConfirmPrune}, c.Now())
 		return volumes.Group{u}, nil
 	})
@@ -142,6 +149,9 @@ func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey
 	}
 	u := survey.Volume(name)
 	plan, err := planOf(r, u, name)
+	if err == nil {
+		err = control.BackupTargetKnown(c.View(), plan.Target)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -170,6 +180,9 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 		return api.Started{}, control.NotFound(api.KindVolume, source)
 	}
 	plan, err := planOf(r, survey.Volume(source), source)
+	if err == nil {
+		err = control.BackupTargetKnown(v, plan.Target)
+	}
 	if err != nil {
 		return api.Started{}, err
 	}
@@ -186,6 +199,9 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 	}
 	if why := refusals(v, volumes.Group{u})(to); why != "" && to != u.Home {
 		return api.Started{}, refuse("on node %s, %s; --node chooses another", survey.NodeName(to), why)
+	}
+	if err := refuseOtherTasks(v, survey, volumes.Group{u}, to); err != nil {
+		return api.Started{}, err
 	}
 	answers, err := inspect(ctx, c, []string{name}, false, to)
 	if err != nil {

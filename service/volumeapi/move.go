@@ -46,7 +46,7 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 		return api.Started{}, err
 	}
 	started := api.Started{ID: api.NewID(), Volumes: g.Names(), Node: survey.NodeName(to)}
-	started.Warnings = append(lost, leftByMove(v, g, survey.NodeName(from))...)
+	started.Warnings = slices.Concat(lost, leftByMove(v, g, survey.NodeName(from)), backupWarningsForMove(survey, g, to))
 	return started, update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		g, err := toMove(c, survey, m)
 		if err == nil && (g[0].Home != from || !slices.Equal(g.Names(), started.Volumes)) {

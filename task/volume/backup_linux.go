@@ -117,8 +117,9 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 		r.Warnings = append(r.Warnings, "no task runs, so it lacks what "+api.BeforeBackupLabel+" writes, and no older backup was removed")
 	}
 	for _, warning := range stats.Warnings {
-		a.Log.Warn("the target of a backup is damaged", zap.String("volume", name), zap.String("what", warning))
+		a.Log.Warn("problem during a backup", zap.String("volume", name), zap.String("what", warning))
 	}
+	r.Warnings = append(r.Warnings, stats.Warnings[:min(len(stats.Warnings), maxNamedFiles)]...)
 	if job.Backup.Verify {
 		if _, _, err := repository.Verify(ctx, saved.ID, backup.ReadOptions{Limit: options.Limit}); err != nil {
 			return r, fmt.Errorf("verify backup %s: %w", saved.ID, err)

@@ -114,13 +114,9 @@ func (a *Agent) guardReplica(ctx context.Context, replica local, v api.JobVolume
 	return replica, replica.replicated(r)
 }
 
-// A replica is not overwritten by a volume that has lost most of its bytes or files. Small volumes change by
-// such factors in ordinary use.
-const (
-	shrinkFactor = 4
-	shrinkBytes  = 8 << 20
-	shrinkFiles  = 100
-)
+// maxScratchBytes is the size below which a volume without replicas of its own may shrink. It is only replicated
+// along with another volume of its service, and a cache or a folder for sockets must not hold that one up.
+const maxScratchBytes = 100 << 20
 
 // errShrunk is the kind of error for a transfer that needs a user's confirmation.
 var errShrunk = errors.New(api.ShrunkMarker)
@@ -129,11 +125,8 @@ var errShrunk = errors.New(api.ShrunkMarker)
 func checkShrinking(o offer, replica *mirror.Replica) error {
 	now, next := replica.Sizes()
 	settings, _ := api.ReadVolumeSettings(o.Labels)
-	// A volume without replicas of its own is only copied along with another one, and may be a scratch directory.
-	emptied := now.Bytes > 0 && next.Bytes == 0 && settings.Copies > 1
-	fewerBytes := now.Bytes >= shrinkBytes && next.Bytes < now.Bytes/shrinkFactor
-	fewerFiles := now.Files >= shrinkFiles && next.Files < now.Files/shrinkFactor
-	if !o.Guarded || settings.MayShrink || !emptied && !fewerBytes && !fewerFiles {
+	mayBeScratch := settings.Copies == 1 && now.Bytes < maxScratchBytes
+	if !o.Guarded || settings.MayShrink || mayBeScratch || !api.DataSize(next).IsFarSmallerThan(api.DataSize(now)) {
 		return nil
 	}
 	return fmt.Errorf("%w from %s in %d files to %s in %d files, so the replica keeps the earlier data. "+

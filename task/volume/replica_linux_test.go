@@ -69,8 +69,8 @@ func TestReplicaRefusesShrunkData(t *testing.T) {
 		files, size int
 		refused     bool
 	}{
-		"most bytes are gone": {1, shrinkBytes, true},
-		"most files are gone": {shrinkFiles, 1, true},
+		"most bytes are gone": {1, 1 << 20, true},
+		"most files are gone": {50, 1, true},
 		"a small volume":      {10, 1000, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -99,12 +99,21 @@ func TestReplicaRefusesShrunkData(t *testing.T) {
 	}
 }
 
-func TestReplicaOfVolumeThatMayShrink(t *testing.T) {
-	p := newPair(t)
-	p.volume.Labels[api.ShrinkLabel] = "true"
-	must(t, p.send(), os.Remove(filepath.Join(p.from.data("a"), "file")), p.send())
-	if p.replicaHas("file") || !p.replicaFacts().Complete {
-		t.Errorf("%+v", p.replicaFacts())
+func TestReplicaOfEmptiedVolume(t *testing.T) {
+	for name, c := range map[string]struct {
+		labels  map[string]string
+		refused bool
+	}{
+		"with replicas":               {map[string]string{api.CopiesLabel: "2"}, true},
+		"that may shrink":             {map[string]string{api.CopiesLabel: "2", api.ShrinkLabel: "true"}, false},
+		"that goes along with others": {nil, false},
+	} {
+		p := newPair(t)
+		p.volume.Labels = c.labels
+		must(t, p.send(), os.Truncate(filepath.Join(p.from.data("a"), "file"), 0))
+		if err := p.send(); (err != nil) != c.refused || !p.replicaFacts().Complete {
+			t.Errorf("%s: %v, %+v", name, err, p.replicaFacts())
+		}
 	}
 }
 

@@ -24,10 +24,11 @@ type retention struct {
 }
 
 func newRetention(repository *backup.Repository, job api.VolumeJob) *retention {
+	settings, _ := api.ReadVolumeSettings(job.Volumes[0].Labels)
 	return &retention{
 		repository: repository,
 		keep:       job.Backup.Keep,
-		confirm:    job.ConfirmPrune,
+		confirm:    job.ConfirmPrune || settings.MayShrink,
 		limit:      int64(job.Limit),
 		report:     api.RepositoryReport{ID: repository.ID(), Spelling: repository.Spelling()},
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+
+	"shoal/internal/api"
 )
 
 // confirmedSuffix follows a snapshot's ID in the name of the empty object that Confirm writes.
@@ -16,18 +18,9 @@ const confirmedSuffix = ".confirmed"
 // a while is spread over several snapshots, and no single step may be large enough.
 const comparedSnapshots = 3
 
-// isFarSmaller reports whether a snapshot looks like a loss of data, compared with an earlier one.
-// Small volumes change by large factors in ordinary use, so they must shrink more.
 func isFarSmaller(s, earlier Snapshot) bool {
-	switch {
-	case earlier.Bytes > 0 && s.Bytes == 0:
-		return true
-	case earlier.Bytes >= 256<<10 && s.Bytes < earlier.Bytes/10:
-		return true
-	case earlier.Bytes >= 100<<20 && s.Bytes < earlier.Bytes/3:
-		return true
-	}
-	return earlier.Files >= 50 && s.Files < earlier.Files/4
+	size := func(s Snapshot) api.DataSize { return api.DataSize{Files: int64(s.Files), Bytes: s.Bytes} }
+	return size(s).IsFarSmallerThan(size(earlier))
 }
 
 // ShrinkError says that a snapshot is empty or far smaller than an earlier one, and that no person

@@ -16,7 +16,7 @@ type Stats struct {
 	// Transferred is the bytes of packs that were sent or received.
 	Transferred int64
 	Pause       time.Duration // how long a backup paused the writers
-	Warnings    []string      // damaged objects that did not prevent it
+	Warnings    []string      // files that were left out, and damaged objects that did not prevent it
 	Damage      Damage        // what a read with ReadOptions.Partial could not get
 }
 

@@ -1,0 +1,14 @@
+package volume
+
+import (
+	"testing"
+
+	"shoal/internal/test/golden"
+)
+
+func TestFormats(t *testing.T) {
+	golden.Check(t, map[string]any{
+		"record": new(record), "offer": new(offer), "receipt": new(receipt),
+		"names": []string{copyPrefix, restorePrefix, ownerLabel, dataDir, leftFile, arrivedFile, recordFile, trashFile, versionFile},
+	})
+}
