@@ -74,6 +74,7 @@ type authority struct {
 	challenge  string            // the only type to use: each failure counts towards the authority's limits
 	replaces   *x509.Certificate // the one that an order renews, which is free of some limits; nil for none
 	retryAfter time.Duration
+	limited    bool // the last answer was "429 Too Many Requests"
 	base       http.RoundTripper
 }
 
@@ -83,6 +84,10 @@ func (a *authority) IssuerKey() string { return a.key() }
 // Issue implements certmagic.Issuer. It tries once: the Manager decides when to retry.
 func (a *authority) Issue(ctx context.Context, csr *x509.CertificateRequest) (*certmagic.IssuedCertificate, error) {
 	chain, err := a.issue(ctx, csr)
+	if _, explained := errors.AsType[acme.Problem](err); err != nil && a.limited && !explained {
+		// The answer to a request for a nonce, which uses HEAD, has no body that could name the problem.
+		err = acme.Problem{Type: acme.ProblemTypeRateLimited, Status: http.StatusTooManyRequests, Detail: http.StatusText(http.StatusTooManyRequests)}
+	}
 	if err != nil {
 		return nil, certmagic.ErrNoRetry{Err: err}
 	}
@@ -133,6 +138,7 @@ const requestTimeout = 30 * time.Second
 // RoundTrip implements http.RoundTripper: it notes when the authority wants to be asked again.
 func (a *authority) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := a.base.RoundTrip(r)
+	a.limited = err == nil && resp.StatusCode == http.StatusTooManyRequests
 	if err == nil && (resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable) {
 		a.retryAfter = retryAfter(resp.Header)
 	}

@@ -102,21 +102,28 @@ func TestRefusal(t *testing.T) {
 	}
 }
 
-// TestRateLimit: no name is ordered before the authority allows it.
+// TestRateLimit: no name is ordered before the authority allows it. The client caches the directory, so the
+// first request that is refused may also be that for a nonce.
 func TestRateLimit(t *testing.T) {
-	w := newWorld(t)
-	refuse := http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
-		rw.Header().Set("Content-Type", "application/problem+json")
-		rw.Header().Set("Retry-After", "7200")
-		rw.WriteHeader(http.StatusTooManyRequests)
-		_, _ = rw.Write([]byte(`{"type":"urn:ietf:params:acme:error:rateLimited","detail":"too many"}`))
-	})
-	w.front.Store(&refuse)
-	start := time.Now()
-	m, _ := w.lead(map[string]Wanted{"a.test": {}}, nil)
-	w.wait("the refusal", func() bool { return strings.Contains(status(t, m, "a.test").Problem, "allows no more requests") })
-	if next := status(t, m, "a.test").Next; next.Before(start.Add(2 * time.Hour)) {
-		t.Errorf("asks again after %s", next.Sub(start))
+	for _, cached := range []bool{false, true} {
+		w := newWorld(t)
+		refuse := http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			if cached && r.Method == http.MethodGet {
+				w.pass.ServeHTTP(rw, r)
+				return
+			}
+			rw.Header().Set("Content-Type", "application/problem+json")
+			rw.Header().Set("Retry-After", "7200")
+			rw.WriteHeader(http.StatusTooManyRequests)
+			_, _ = rw.Write([]byte(`{"type":"urn:ietf:params:acme:error:rateLimited","detail":"too many"}`))
+		})
+		w.front.Store(&refuse)
+		start := time.Now()
+		m, _ := w.lead(map[string]Wanted{"a.test": {}}, nil)
+		w.wait("the refusal", func() bool { return strings.Contains(status(t, m, "a.test").Problem, "allows no more requests") })
+		if next := status(t, m, "a.test").Next; next.Before(start.Add(2 * time.Hour)) {
+			t.Errorf("asks again after %s", next.Sub(start))
+		}
 	}
 }
 
