@@ -30,13 +30,14 @@ const (
 	dataIDLength = 10
 )
 
-// IsZero reports whether the data has no identity.
-func (d DataIdentity) IsZero() bool { return d.ID == "" }
+// IsUnset reports whether the data has no identity. It is not named IsZero, because package leanjson would then
+// leave tasks to the slower encoding/json.
+func (d DataIdentity) IsUnset() bool { return d.ID == "" }
 
 // Next returns a generation that continues d, and that also replaces some other generations.
 func (d DataIdentity) Next(now time.Time, replaced ...DataIdentity) DataIdentity {
 	next := DataIdentity{ID: NewID()[idLen-dataIDLength:], Generation: 1, Since: now.UTC(), Line: d.Line}
-	all := slices.DeleteFunc(append([]DataIdentity{d}, replaced...), DataIdentity.IsZero)
+	all := slices.DeleteFunc(append([]DataIdentity{d}, replaced...), DataIdentity.IsUnset)
 	add := func(id string) {
 		if !slices.Contains(next.Earlier, id) {
 			next.Earlier = append(next.Earlier, id)
@@ -67,7 +68,7 @@ func (d DataIdentity) NextLine(now time.Time, replaced ...DataIdentity) DataIden
 
 // Related reports whether two generations have a common history.
 func (d DataIdentity) Related(other DataIdentity) bool {
-	if d.IsZero() || other.IsZero() {
+	if d.IsUnset() || other.IsUnset() {
 		return false
 	}
 	return d.includes(other.ID) || slices.ContainsFunc(other.Earlier, d.includes)
@@ -93,7 +94,7 @@ func (d DataIdentity) Misses(other DataIdentity) bool {
 // Adopt returns the identity that data has after the leader has assigned one to it. Data keeps its own
 // identity unless the assigned one replaces it, because the leader's record may be out of date.
 func (d DataIdentity) Adopt(assigned DataIdentity) DataIdentity {
-	if d.IsZero() || assigned.Replaces(d) {
+	if d.IsUnset() || assigned.Replaces(d) {
 		return assigned
 	}
 	return d

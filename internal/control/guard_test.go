@@ -21,6 +21,7 @@ func TestRequestsAreGuarded(t *testing.T) {
 		"service/serviceapi/check.go":        "a cluster that exists only for a check",
 		"service/serviceapi/follow.go":       "why a service cannot follow its image",
 		"service/serviceapi/run.go":          "the start, lease and end of a command that was allowed",
+		"internal/alert/receivers.go":        "refused recipients that have accepted a test message, which requires the admin role",
 		"internal/alert/watch.go":            "the messages of receivers",
 	}
 	found := 0

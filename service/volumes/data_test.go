@@ -69,7 +69,7 @@ func (d *dir) assign(data api.DataIdentity) {
 		d.hadData = false
 	}
 	d.identity = next
-	d.hadData = d.hadData || d.data != nil && !next.IsZero()
+	d.hadData = d.hadData || d.data != nil && !next.IsUnset()
 }
 
 // claim is what volume.Executor does before a container is created or started. It returns why it must not be.
@@ -80,7 +80,7 @@ func (n *node) claim(v api.TaskVolume) string {
 		return api.VolumeRemoved
 	case d == nil || n.older:
 		return ""
-	case v.Identified && d.identity.IsZero() && d.data == nil:
+	case v.Identified && d.identity.IsUnset() && d.data == nil:
 		return api.VolumeRecreated
 	}
 	d.assign(v.Data)
@@ -153,7 +153,7 @@ func (n *node) write(c *container) {
 		d := n.dir(m.Name)
 		w.written++
 		d.data = &write{number: w.written, before: d.data}
-		d.hadData = !d.identity.IsZero()
+		d.hadData = !d.identity.IsUnset()
 		switch v := w.homed(m.Name); {
 		case c.predatesRestore:
 			// The restored record does not know this container, which may also be that of a former home.

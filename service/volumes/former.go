@@ -51,7 +51,7 @@ func (u *Use) abandonArrival() {
 	if op == nil || op.Phase != api.PhaseArriving {
 		return
 	}
-	if !op.Data.IsZero() { // if the data has arrived, it must not look newer than the volume's
+	if !op.Data.IsUnset() { // if the data has arrived, it must not look newer than the volume's
 		u.setData(u.Data.Next(op.Since, api.DataIdentity{ID: op.Data.ID, Generation: op.Data.Generation}))
 	}
 	*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}

@@ -22,7 +22,7 @@ func (p *planner) identify(u *Use) {
 	if u.Home == "" || u.Unverified {
 		return
 	}
-	if u.Data.IsZero() { // release fffd74c has written the record
+	if u.Data.IsUnset() { // release fffd74c has written the record
 		u.setData(u.Data.Next(p.now))
 	}
 	if u.Identified || !u.Created || u.Lost != "" || !p.identifies(u.Home) {
@@ -79,7 +79,7 @@ func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
 		return ""
 	case !home.Exists:
 		return api.VolumeRemoved
-	case u.Identified && home.Data.IsZero() && !home.HasData && s.identifies(u.Home):
+	case u.Identified && home.Data.IsUnset() && !home.HasData && s.identifies(u.Home):
 		return api.VolumeRecreated
 	}
 	return ""
@@ -102,10 +102,10 @@ func (s *Survey) hasRejoined(formerID, nodeID string) bool {
 func identified(facts map[string]api.VolumeFacts) (found []api.FoundData) {
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		f := facts[id]
-		if !f.Data.IsZero() {
+		if !f.Data.IsUnset() {
 			found = append(found, api.FoundData{NodeID: id, Data: f.Data})
 		}
-		if r := f.Replica; r != nil && r.Complete && !r.Data.IsZero() {
+		if r := f.Replica; r != nil && r.Complete && !r.Data.IsUnset() {
 			found = append(found, api.FoundData{NodeID: id, Data: r.Data, Replica: true})
 		}
 	}

@@ -155,7 +155,7 @@ func (u *Use) reconcileReplica(nodeID string, r *api.ReplicaFacts) {
 	case listed || r == nil:
 	case u.Data.Related(r.Data) && complete:
 		u.editCopy(nodeID).At = r.At // it is used again, or removed like any spare replica
-	case u.Data.Related(r.Data) || r.Data.IsZero() && !complete:
+	case u.Data.Related(r.Data) || r.Data.IsUnset() && !complete:
 		u.editCopy(nodeID).Unwanted = true
 	}
 }
@@ -169,7 +169,7 @@ func (p *planner) contradicts(u *Use, nodeID string, f api.VolumeFacts) bool {
 	if r := f.Replica; u.Data.Misses(f.Data) || r != nil && r.Complete && u.Data.Misses(r.Data) {
 		return true
 	}
-	return f.HasData && !f.Data.IsZero() && f.Data.ID == u.Data.ID && p.hasRejoined(u.Home, nodeID)
+	return f.HasData && !f.Data.IsUnset() && f.Data.ID == u.Data.ID && p.hasRejoined(u.Home, nodeID)
 }
 
 func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
@@ -185,7 +185,7 @@ func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
 	}
 	switch {
 	case !u.Identified || loss != "" || f.Data.ID == u.Data.ID || !p.identifies(u.Home):
-	case f.Data.IsZero(): // a user has put the data into a new volume
+	case f.Data.IsUnset(): // a user has put the data into a new volume
 		u.Edit().Identified = false
 	default: // the node's disk was exchanged, or restored from a snapshot
 		u.unverify(p.now)

@@ -56,7 +56,7 @@ func (n *node) addInventory(answer *api.NodeVolumes) {
 		} else if rest, ok := strings.CutPrefix(name, api.TrashPrefix); ok {
 			volume, _, _ := strings.Cut(rest, ".")
 			answer.Trash = append(answer.Trash, api.TrashEntry{Name: name, Volume: volume})
-		} else if volume, isReplica := strings.CutPrefix(name, copyPrefix); isReplica || !d.identity.IsZero() {
+		} else if volume, isReplica := strings.CutPrefix(name, copyPrefix); isReplica || !d.identity.IsUnset() {
 			answer.Volumes[volume] = n.facts(volume)
 		}
 	}
@@ -257,7 +257,7 @@ func (n *node) mayReceive(name string, source *dir, guarded bool) error {
 	case replica == nil || replica.data == nil || n.older:
 	case source.identity.Misses(replica.identity):
 		return errors.New("the replica has data that the cluster does not know yet")
-	case !source.identity.IsZero() && (replica.identity.Line != source.identity.Line || !replica.identity.IsZero() && !replica.identity.Related(source.identity)):
+	case !source.identity.IsUnset() && (replica.identity.Line != source.identity.Line || !replica.identity.IsUnset() && !replica.identity.Related(source.identity)):
 		n.trash(copyPrefix+name, name)
 	case guarded && replica.data.first() != source.data.first():
 		return errors.New(api.ShrunkMarker)

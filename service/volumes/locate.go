@@ -70,7 +70,7 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 	}
 	switch home := facts[at.Home]; {
 	case at.Driver != "":
-	case u.Data.IsZero():
+	case u.Data.IsUnset():
 		u.setData(home.Data.Next(now))
 	case u.Created && (u.Home != at.Home || !at.Created || u.Lost != "" && !u.hasCopy() && home.Lost == "" && !home.HasData):
 		u.setData(u.Data.NextLine(now, home.Data))
@@ -96,7 +96,7 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 		u.abandonArrival()
 		u.end("another home was chosen", true, now)
 	}
-	sameData := u.Home == nodeID || !chosen.Data.IsZero() && chosen.Data.ID == u.Data.ID
+	sameData := u.Home == nodeID || !chosen.Data.IsUnset() && chosen.Data.ID == u.Data.ID
 	replaced := append(u.knownData(facts), chosen.Data)
 	if sameData && chosen.HasData && len(u.Conflict) == 0 && chosen.Data.Line == u.Data.Line {
 		u.setData(u.Data.Next(now, replaced...))
@@ -168,7 +168,7 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 	if problem := s.silentNode(facts); problem != "" {
 		return location{Problem: problem}
 	}
-	if !slices.ContainsFunc(with, func(id string) bool { return facts[id].Data.IsZero() }) {
+	if !slices.ContainsFunc(with, func(id string) bool { return facts[id].Data.IsUnset() }) {
 		found := slices.DeleteFunc(identified(facts), func(f api.FoundData) bool { return !f.Replica && !slices.Contains(with, f.NodeID) })
 		if newest := u.newest(found); len(newest) > 0 {
 			return s.choose(u, newest)

@@ -119,10 +119,10 @@ func (s *Survey) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found [
 	home, answered := facts[u.Home]
 	assumed := api.FoundData{NodeID: u.Home, Data: u.Data}
 	switch {
-	case u.Data.IsZero() || !u.Created || s.node(u.Home) == nil:
+	case u.Data.IsUnset() || !u.Created || s.node(u.Home) == nil:
 		return assumed, false
 	case answered:
-		return assumed, home.HasData && home.Data.IsZero()
+		return assumed, home.HasData && home.Data.IsUnset()
 	}
 	accountedFor := func(f api.FoundData) bool {
 		return !f.Replica && (f.NodeID == u.Home || f.Data.ID == u.Data.ID && s.hasRejoined(u.Home, f.NodeID))
@@ -137,12 +137,12 @@ func (s *Survey) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts)
 	if u.Home == "" || !u.Created && !home.HasData && home.Lost == "" {
 		return s.search(u, facts)
 	}
-	homeHasNone := answered && !home.HasData && home.Data.IsZero()
+	homeHasNone := answered && !home.HasData && home.Data.IsUnset()
 	var others []string
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		f := facts[id]
 		_, hadReplica := u.CopyOn(id)
-		unidentified := f.HasData && f.Data.IsZero() && (u.Data.IsZero() || !s.identifies(id))
+		unidentified := f.HasData && f.Data.IsUnset() && (u.Data.IsUnset() || !s.identifies(id))
 		if id != u.Home && unidentified && (hadReplica || u.isFormer(id) || homeHasNone || !answered) {
 			others = append(others, id)
 		}
@@ -168,7 +168,7 @@ func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, n
 		return // it is verified again when its home is back
 	}
 	if from := v.Home; from != at.Home {
-		rejoined := at.Data.ID == v.Data.ID && !at.Data.IsZero()
+		rejoined := at.Data.ID == v.Data.ID && !at.Data.IsUnset()
 		if rejoined {
 			v.Home = "" // the former node ID has no data of its own to set aside
 		}
@@ -179,9 +179,9 @@ func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, n
 	v.Lost = s.LossAtHome(u, home)
 	// Nodes that have not answered may have newer data. A new generation shows later that both were written.
 	switch {
-	case !home.Data.IsZero() && !v.Data.Replaces(home.Data):
+	case !home.Data.IsUnset() && !v.Data.Replaces(home.Data):
 		u.setData(home.Data.Next(now, v.Data))
-	case v.Lost == "" || !home.Data.IsZero():
+	case v.Lost == "" || !home.Data.IsUnset():
 		u.setData(v.Data.Next(now))
 	}
 }
@@ -197,7 +197,7 @@ func (s *Survey) learnReplicas(u *Use, facts map[string]api.VolumeFacts) {
 			if listed && !c.At.IsZero() {
 				*u.editCopy(id) = api.VolumeCopy{NodeID: id}
 			}
-		case !r.Data.IsZero() && (listed || u.Data.Related(r.Data) || u.inConflict(r.Data)) && !c.At.Equal(r.At):
+		case !r.Data.IsUnset() && (listed || u.Data.Related(r.Data) || u.inConflict(r.Data)) && !c.At.Equal(r.At):
 			*u.editCopy(id) = api.VolumeCopy{NodeID: id, At: r.At}
 		}
 	}

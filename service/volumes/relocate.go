@@ -192,7 +192,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		u.decided()
 		v.Prunable = false // until the new home says otherwise
 		v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return op.Undelete != "" && h.NodeID == op.To && h.Aside == op.Undelete })
-		if data := u.Operation.Data; data.IsZero() { // a leader of release fffd74c has begun the operation
+		if data := u.Operation.Data; data.IsUnset() { // a leader of release fffd74c has begun the operation
 			v.Identified = false
 		} else {
 			u.setData(data)

@@ -76,7 +76,7 @@ func (e *Executor) expect(ctx context.Context, want api.TaskVolume, a *api.Assig
 		return true, nil
 	}
 	// A leader of release fffd74c has no other way to say that the user wants to start without the data.
-	startsAnew := !want.Expected && want.Data.IsZero()
+	startsAnew := !want.Expected && want.Data.IsUnset()
 	if v.left() || startsAnew && v.facts().Lost != "" {
 		if err := v.forgetRecord(); err != nil {
 			return false, err
@@ -98,13 +98,13 @@ func (v local) claim(want api.TaskVolume, node, containerID string) error {
 	if !recorded && want.Identified && !v.hasData() {
 		return errors.New(api.VolumeMissing(v.name, node, api.VolumeRecreated))
 	}
-	if !recorded && want.Data.IsZero() {
+	if !recorded && want.Data.IsUnset() {
 		return nil
 	}
 	var loss string
 	// A record that cannot be written, as on a full disk, must not keep the task from starting.
 	_, _ = v.editRecord(func(r *record) {
-		if !want.Data.IsZero() {
+		if !want.Data.IsUnset() {
 			r.assign(want.Data)
 			r.MayShrink = want.MayShrink
 		}

@@ -103,7 +103,7 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 		return next, fmt.Errorf("the copy of volume %s cannot be used: %w", v.Name, err)
 	}
 	// A leader of release fffd74c assigns no identity. The data still needs one that replaces that of its source.
-	if r, _ := from.record(); v.Data.IsZero() && !r.Data.IsZero() {
+	if r, _ := from.record(); v.Data.IsUnset() && !r.Data.IsUnset() {
 		next.Data = r.Data.Next(time.Now())
 	}
 	return next, nil
@@ -134,7 +134,7 @@ func (a *Agent) replace(ctx context.Context, next arrival, occasion time.Time) e
 
 // finishArrival gives the data that has arrived its identity.
 func (v local) finishArrival(data api.DataIdentity) error {
-	if !data.IsZero() {
+	if !data.IsUnset() {
 		_, err := v.editRecord(func(r *record) {
 			r.Data = r.Data.Adopt(data)
 			r.see(v.look())
