@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -62,6 +63,10 @@ func (h *Host) StartEngine(ctx context.Context) error {
 		if err := h.bed.reexec.install(h); err != nil {
 			return err
 		}
+	}
+	// A killed engine may not have been reaped yet, and the next one would then take it for running.
+	if err := os.RemoveAll(filepath.Join(h.Dir(), "run", "docker.pid")); err != nil {
+		return err
 	}
 	begin := time.Now()
 	d, err := h.startDaemon("engine.log", "dockerd")
