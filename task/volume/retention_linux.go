@@ -15,8 +15,9 @@ import (
 // retention removes old backups around a new one, and records what happened.
 type retention struct {
 	repository *backup.Repository
-	keep       int // 0 keeps all
-	confirm    bool
+	keep       int  // 0 keeps all
+	confirm    bool // a person has confirmed the data of the new backup
+	mayShrink  bool
 	limit      int64
 
 	report   api.RepositoryReport
@@ -28,7 +29,8 @@ func newRetention(repository *backup.Repository, job api.VolumeJob) *retention {
 	return &retention{
 		repository: repository,
 		keep:       job.Backup.Keep,
-		confirm:    job.ConfirmPrune || settings.MayShrink,
+		confirm:    job.ConfirmPrune,
+		mayShrink:  settings.MayShrink,
 		limit:      int64(job.Limit),
 		report:     api.RepositoryReport{ID: repository.ID(), Spelling: repository.Spelling()},
 	}
@@ -72,16 +74,17 @@ func (r *retention) pruneEarly(ctx context.Context) error {
 	if r.keep == 0 {
 		return nil
 	}
+	// The volume may have got its data back, and then the newest backups are the bad ones.
 	if r.confirm {
+		return errors.New("--confirm-prune applies only after a complete backup")
+	}
+	if r.mayShrink {
 		if err := r.repository.Confirm(ctx); err != nil {
 			return err
 		}
 	}
 	done, err := r.repository.MakeRoom(ctx, r.keep, backup.ReadOptions{Limit: r.limit})
 	r.record(done)
-	if _, isShrunk := errors.AsType[*backup.ShrinkError](err); isShrunk {
-		return fmt.Errorf("%w, which needs --confirm-prune", err)
-	}
 	return err
 }
 
@@ -107,7 +110,7 @@ func (r *retention) apply(ctx context.Context) {
 }
 
 func (r *retention) prune(ctx context.Context) error {
-	if r.confirm {
+	if r.confirm || r.mayShrink {
 		if err := r.repository.Confirm(ctx); err != nil {
 			return err
 		}
