@@ -65,3 +65,14 @@ func TestBackupsOfAnEarlierReleaseGetTheirLocation(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestEndingAScheduleConfirmsNothing(t *testing.T) {
+	plan := api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Every: time.Hour, Keep: 2}
+	u := &Use{Volume: &api.Volume{Created: true, Backup: &api.VolumeBackup{Plan: plan, At: time.Now()}}}
+	u.spareBackups()
+	u.EndSchedules("")
+	script := api.BackupPlan{Target: plan.Target, Keep: 2}
+	if job := new(planner).planForJob(u, &api.VolumeOperation{Backup: &script}); job.Keep != 0 {
+		t.Errorf("the node is to remove all but %d backups", job.Keep)
+	}
+}

@@ -79,7 +79,6 @@ func (u *Use) EndSchedules(url string) {
 	u.editBackups(func(b *api.VolumeBackup) {
 		if url == "" || api.SameBackupURL(url, b.Plan.Target.URL) {
 			b.Plan.Every = 0
-			b.EarlierAt = time.Time{}
 			b.Problem = ""
 			b.PruneProblem = ""
 		}
