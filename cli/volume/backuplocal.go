@@ -56,7 +56,8 @@ func withRepository(ctx context.Context, name string, plan api.BackupPlan, use f
 		return err
 	}
 	defer store.Close()
-	repository, err := backup.Open(ctx, store, backup.Options{Volume: name, Passphrase: plan.Passphrase, OtherPassphrases: otherSpellings(plan)})
+	options := backup.Options{Volume: name, Passphrase: asReceived(plan.Passphrase), OtherPassphrases: otherSpellings(plan)}
+	repository, err := backup.Open(ctx, store, options)
 	if errors.Is(err, fs.ErrPermission) && plan.IsDirectory() {
 		return fmt.Errorf("%w; the daemon writes backups that only root can read: run this as root, or on a copy that you own", err)
 	}
@@ -69,11 +70,14 @@ func withRepository(ctx context.Context, name string, plan api.BackupPlan, use f
 func otherSpellings(plan api.BackupPlan) (others []string) {
 	for _, spelling := range plan.Spellings {
 		if spelling != plan.Passphrase {
-			others = append(others, spelling)
+			others = append(others, asReceived(spelling))
 		}
 	}
 	return others
 }
+
+// asReceived returns a passphrase as a node receives it. JSON replaces each byte that is not UTF-8 with U+FFFD.
+func asReceived(passphrase string) string { return string([]rune(passphrase)) }
 
 func listLocally(ctx context.Context, name string, plan api.BackupPlan) (all []api.VolumeSnapshot, err error) {
 	err = withRepository(ctx, name, plan, func(repository *backup.Repository) error {
