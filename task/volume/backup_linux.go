@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -48,6 +49,9 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 	if spellings := job.Backup.Spellings; len(spellings) > 0 {
 		options.Passphrase = spellings[0]
 		options.OtherPassphrases = spellings[1:]
+	} else if trimmed := strings.TrimSpace(options.Passphrase); trimmed != "" && trimmed != options.Passphrase {
+		// An older client keeps the spaces that a newer one removed when it created the repository.
+		options.OtherPassphrases = []string{trimmed}
 	}
 	repository, err := backup.Open(ctx, store, options)
 	if errors.Is(err, backup.ErrOtherCluster) {

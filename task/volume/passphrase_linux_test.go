@@ -1,0 +1,24 @@
+package volume
+
+import (
+	"testing"
+
+	"shoal/internal/api"
+)
+
+// TestPassphraseOfAnOlderClient uses one passphrase file, which ends with a space, with clients of two releases.
+func TestPassphraseOfAnOlderClient(t *testing.T) {
+	a, e := newAgent(t)
+	a.State = func() *api.NodeState { return &api.NodeState{} }
+	e.put("data", "rows")
+	plan := api.BackupPlan{
+		Target:     api.BackupTarget{URL: t.TempDir()},
+		Passphrase: "correct horse ",
+		Spellings:  []string{"correct horse", "correct horse "},
+	}
+	_, err := run(t, a, api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}, "data")
+	must(t, err)
+	plan.Spellings = nil
+	_, err = run(t, a, api.VolumeJob{Kind: api.JobListBackup, Backup: &plan}, "data")
+	must(t, err)
+}
