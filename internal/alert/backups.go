@@ -1,6 +1,10 @@
 package alert
 
-import "shoal/internal/api"
+import (
+	"slices"
+
+	"shoal/internal/api"
+)
 
 // These kinds are separate from kindBackup, so that an alert that lasts does not hide a new one.
 const (
@@ -10,14 +14,10 @@ const (
 
 // ofBackups returns at most one condition of each kind for a volume, however many targets have it.
 func (f facts) ofBackups(v api.VolumeStatus) (all []condition) {
-	seen := map[string]bool{}
-	add := func(kind, summary, reason string) {
-		if !seen[kind] {
-			seen[kind] = true
-			all = append(all, condition{Alert: alert(kind, v.Name, summary, reason, "volume inspect --pretty "+v.Name)})
-		}
-	}
 	for _, b := range v.BackupsInUse(f.now) {
+		add := func(kind, summary, reason string) {
+			all = withTarget(all, alert(kind, v.Name, summary, reason, "volume inspect --pretty "+v.Name), b.Target)
+		}
 		name := "volume " + v.Name
 		if len(v.Backups) > 1 {
 			name += " to " + b.Target
@@ -36,6 +36,22 @@ func (f facts) ofBackups(v api.VolumeStatus) (all []condition) {
 		if b.PruneProblem != "" {
 			add(kindBackupPrune, "old backups of "+name+" cannot be removed", b.PruneProblem)
 		}
+	}
+	return all
+}
+
+// withTarget adds the alert about one target. A further target joins the alert of the same kind, and
+// changes its occasion, so that a target which has failed for days does not hide a new failure.
+func withTarget(all []condition, a api.Alert, target string) []condition {
+	i := slices.IndexFunc(all, func(c condition) bool { return c.Kind == a.Kind })
+	if i < 0 {
+		return append(all, condition{Alert: a})
+	}
+	joined := &all[i]
+	joined.Occasion += target + ";"
+	joined.Reason += "; " + a.Reason
+	if joined.Summary != a.Summary {
+		joined.Summary += "; " + a.Summary
 	}
 	return all
 }

@@ -2,6 +2,7 @@ package alert
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,5 +30,21 @@ func TestAlertsOfEachBackupTarget(t *testing.T) {
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%+v: alerts %q, want %q", c.second, got, c.want)
 		}
+	}
+}
+
+func TestFailingTargetDoesNotHideAnother(t *testing.T) {
+	now := time.Now()
+	near := api.BackupStatus{Target: "/near", Every: time.Hour, At: now, Problem: "no space"}
+	far := api.BackupStatus{Target: "/far", Every: time.Hour, At: now}
+	alertWith := func(far api.BackupStatus) condition {
+		v := api.VolumeStatus{Name: "data", Backup: &near, Backups: []api.BackupStatus{near, far}}
+		return facts{now: now}.ofBackups(v)[0]
+	}
+	one := alertWith(far)
+	far.Problem = "no route"
+	both := alertWith(far)
+	if both.Occasion == one.Occasion || !strings.Contains(both.Summary, "/far") || !strings.Contains(both.Reason, "no route") {
+		t.Errorf("the second failure sends no message: %+v follows %+v", both.Alert, one.Alert)
 	}
 }
