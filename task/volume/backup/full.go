@@ -18,13 +18,19 @@ func (w writeError) Unwrap() []error { return []error{w.error, ErrWrite} }
 // MayBeFull reports whether an error is what a full target returns. SFTP has only a general code for
 // that, and each S3 server has its own, so the answer can be wrong both ways.
 func MayBeFull(err error) bool {
-	if !errors.Is(err, ErrWrite) {
+	refused, isWrite := errors.AsType[writeError](err)
+	if !isWrite {
 		return false
 	}
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return true
 	}
-	text := strings.ToLower(err.Error())
+	// The outer errors name the target and the volume, which may contain any word.
+	cause := refused.error
+	for errors.Unwrap(cause) != nil {
+		cause = errors.Unwrap(cause)
+	}
+	text := strings.ToLower(cause.Error())
 	signs := []string{"no space", "quota", "ssh_fx_failure", "storagefull", "insufficient storage", "insufficientstorage", "cap exceeded"}
 	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(text, sign) })
 }
