@@ -69,6 +69,13 @@ func (r *Repository) MakeRoom(ctx context.Context, keep int, o ReadOptions) (Pru
 	case len(list.Shrinks) > 0:
 		return Pruned{}, list.Shrinks[0]
 	}
+	if err := r.mayWrite(ctx); err != nil {
+		return Pruned{}, err
+	}
+	// Reading a snapshot back can take hours, and is useless if nothing can be removed afterwards.
+	if err := r.checkRemoval(ctx); err != nil {
+		return Pruned{}, err
+	}
 	for _, s := range slices.Backward(list.Snapshots) {
 		_, _, err := r.Verify(ctx, s.ID, o)
 		if err == nil {

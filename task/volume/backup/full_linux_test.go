@@ -139,3 +139,14 @@ func TestBackupsContinueWhereNothingCanBeRemoved(t *testing.T) {
 	}
 	restores(t, r, Latest, dir)
 }
+
+// TestMakeRoomReadsNothingInVain matters because a schedule repeats a failed backup, and providers charge for downloads.
+func TestMakeRoomReadsNothingInVain(t *testing.T) {
+	r, store, _ := threeBackups(t)
+	read := false
+	_, err := r.on(appendOnly{store}).MakeRoom(t.Context(), 1, ReadOptions{Progress: func(Stats) { read = true }})
+	fails(t, err, errInjected, "does not allow removals")
+	if read {
+		t.Error("a backup was read back, although nothing can be removed")
+	}
+}
