@@ -25,3 +25,29 @@ func TestLongPathsAreSavedOrNamed(t *testing.T) {
 		treetest.HasLong(t, dst, long, content)
 	}
 }
+
+func TestLongPathsInPartialReads(t *testing.T) {
+	t.Parallel()
+	store, src := newMemory(), t.TempDir()
+	r := open(t, store, testOptions)
+	whole, damaged := treetest.LongPath(160, "whole"), treetest.LongPath(160, "damaged")
+	data := treetest.Bytes(1, 5<<20)
+	treetest.WriteLong(t, src, whole, "whole")
+	treetest.WriteLong(t, src, damaged, string(data))
+	backUp(t, r, src)
+	c, err := r.openSnapshot(t.Context(), Latest, ReadOptions{})
+	must(t, err)
+	for p, id := range c.pieces {
+		if p.file.Path == damaged && p.extent.Offset == 0 {
+			damageChunk(store, c.index, id)
+			clear(data[:p.extent.Length])
+		}
+	}
+	for _, read := range readers(t, r) {
+		dst := t.TempDir()
+		_, err := read(dst, ReadOptions{Partial: true})
+		must(t, err)
+		treetest.HasLong(t, dst, whole, "whole")
+		treetest.HasLong(t, dst, damaged+DamagedSuffix, string(data))
+	}
+}
