@@ -99,6 +99,8 @@ func problems(s api.VolumeStatus) (out []string) {
 	}
 	for _, b := range s.AllBackups() {
 		switch {
+		case b.Problem == "" && b.Warning != "":
+			out = append(out, "the last backup to "+b.Target+" had a warning: "+b.Warning)
 		case b.Problem == "":
 		case len(s.Backups) > 1:
 			out = append(out, "the last backup to "+b.Target+" failed: "+b.Problem)

@@ -264,6 +264,35 @@ func TestVolumesAndJobs(t *testing.T) {
 	})
 }
 
+func TestVolumeInDanger(t *testing.T) {
+	inWorld(t, func(w *world) {
+		replica := api.VolumeCopy{NodeID: "node2", At: time.Now()}
+		put := func(change func(*api.Volume)) {
+			v := &api.Volume{Meta: api.Meta{ID: "v"}, Name: "data", Home: "node1", Created: true, Copies: []api.VolumeCopy{replica}}
+			change(v)
+			w.Put(v)
+		}
+		unharmed := func(*api.Volume) {}
+		for _, c := range []struct {
+			kind  string
+			after time.Duration
+			harm  func(*api.Volume)
+		}{
+			{"volume", time.Minute, func(v *api.Volume) { v.Lost = api.VolumeRemoved }},
+			{"volume", time.Minute, func(v *api.Volume) { v.State, v.Conflict = api.VolumeLocating, []api.FoundData{{NodeID: "node2"}} }},
+			{"copy", time.Minute, func(v *api.Volume) { v.Copies[0].Shrunk, v.Copies[0].Problem = true, api.ShrunkMarker }},
+			{"volume", 22 * time.Minute, func(v *api.Volume) { v.Labels, v.Copies = map[string]string{api.CopiesLabel: "2"}, nil }},
+		} {
+			put(unharmed)
+			w.expect(time.Hour)
+			put(c.harm)
+			w.expect(c.after, "+"+c.kind+" data")
+			put(unharmed)
+			w.expect(5*time.Minute, "-"+c.kind+" data")
+		}
+	})
+}
+
 // TestReceiverIsAway: its messages wait, in order and within a limit, also for another leader.
 func TestReceiverIsAway(t *testing.T) {
 	inWorld(t, func(w *world) {

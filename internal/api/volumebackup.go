@@ -44,6 +44,8 @@ type VolumeBackup struct {
 	// FailedAt and Problem are set if the last attempt of the plan failed.
 	FailedAt time.Time `json:",omitzero"`
 	Problem  string    `json:",omitempty"`
+	// Warning says what the last complete backup has left out, or what else went wrong during it.
+	Warning string `json:",omitempty"`
 	// PruneProblem is why old backups could not be removed the last time.
 	PruneProblem string `json:",omitempty"`
 	// Shrunk is set while a backup is far smaller than earlier ones. The repository decides that, and this only reports it.
@@ -108,7 +110,8 @@ type BackupStatus struct {
 	VerifiedAt time.Time     `json:",omitzero"`
 	EarlierAt  time.Time     `json:",omitzero"` // see VolumeBackup
 	Problem    string        `json:",omitempty"`
-	// PruneProblem and Shrunk are those of VolumeBackup.
+	// Warning, PruneProblem and Shrunk are those of VolumeBackup.
+	Warning      string                 `json:",omitempty"`
 	PruneProblem string                 `json:",omitempty"`
 	Shrunk       string                 `json:",omitempty"`
 	Locations    []BackupLocationStatus `json:",omitempty"`

@@ -26,6 +26,8 @@ func (f *findings) volumeBackups(v api.VolumeStatus, now time.Time) {
 			f.warn(CheckVolumes, v.Name, "all its backups in "+b.Target+" were removed", `"shoal volume backup `+args+`" makes a new one`)
 		case b.Overdue(now), isStale:
 			f.warn(CheckVolumes, v.Name, "was last backed up"+to+" "+span(now.Sub(b.At))+" ago", `"shoal volume backup --every 1d `+args+`" does it now, and each day`)
+		case b.Warning != "":
+			f.warn(CheckVolumes, v.Name, "its last backup"+to+" had a warning: "+oneLine(b.Warning), `remove the cause, then try with "shoal volume backup `+args+`"`)
 		}
 		if why, remedy := v.NotPruned(b); why != "" {
 			f.warn(CheckVolumes, v.Name, "backups in "+b.Target+": "+oneLine(why)+", so none is removed any more", remedy)

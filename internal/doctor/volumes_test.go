@@ -33,6 +33,9 @@ func TestVolumes(t *testing.T) {
 		{func(v *status) { v.Copies[0].At = ago(time.Hour) }, "its copy on n2 is "},
 		{func(v *status) { v.Copies[0].At = time.Time{} }, fine}, // the first transfer may take long
 		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has data that the swarm has not used since 2026-01-02 03:04:05 UTC"},
+		{func(v *status) { v.Copies[0].Problem, v.Copies[0].Shrunk = "it is empty", true }, "is no longer replicated to n2: it is empty"},
+		{func(v *status) { v.Copies[0].Warning = "a path is too long" }, "its replica on n2 is not complete: a path is too long"},
+		{func(v *status) { v.Backup.Warning = "a path is too long" }, "had a warning: a path is too long"},
 		{func(v *status) { v.Copies[0].Down = true }, "should be on 2 nodes, and is on 1"},
 		{func(v *status) { v.Backup.EarlierAt = now }, "so none is removed any more"},
 		{func(v *status) { v.Backup.Shrunk = "backup 2 is far smaller" }, "backup 2 is far smaller, so none is removed any more"},

@@ -18,6 +18,7 @@ func backupStatus(survey *volumes.Survey, u *volumes.Use) (*api.BackupStatus, []
 			VerifiedAt:   b.VerifiedAt,
 			EarlierAt:    b.EarlierAt,
 			Problem:      b.Problem,
+			Warning:      b.Warning,
 			PruneProblem: b.PruneProblem,
 			Shrunk:       b.Shrunk,
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"shoal/internal/api"
@@ -145,6 +146,7 @@ func recordAfter(b api.VolumeBackup, op *api.VolumeOperation, r result, nodeID s
 	b.DueFrom = op.Since
 	b.FailedAt = time.Time{}
 	b.Problem = ""
+	b.Warning = strings.Join(r.Warnings, "; ")
 	b.At = r.at.UTC().Add(-r.Age)
 	if op.Backup.Verify {
 		b.VerifiedAt = r.at.UTC()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -178,13 +179,14 @@ func volumeFile(h *testbed.Host, volume, name string) string {
 	return filepath.Join(h.Dir(), "var/lib/docker/volumes", volume, "_data", name)
 }
 
-// hasNoData waits until a host has no volume with any file, but for those named.
+// hasNoData waits until a host has no volume with any file, but for those named and its trash.
 func hasNoData(t testing.TB, h *testbed.Host, but ...string) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error {
 		files, err := filepath.Glob(volumeFile(h, "*", "*"))
 		for _, f := range files {
-			if volume := filepath.Base(filepath.Dir(filepath.Dir(f))); !strings.Contains(" "+strings.Join(but, " ")+" ", " "+volume+" ") {
+			volume := filepath.Base(filepath.Dir(filepath.Dir(f)))
+			if !slices.Contains(but, volume) && !strings.HasPrefix(volume, api.TrashPrefix) {
 				return fmt.Errorf("%s still has %s", h.Name, strconv.Quote(f))
 			}
 		}

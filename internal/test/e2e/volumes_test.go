@@ -56,6 +56,8 @@ func TestVolumes(t *testing.T) {
 		t.Fatalf("after the move: %+v", s)
 	}
 	hasNoData(t, a)
+	trash := func() string { return testbed.Must(t, m.Shoal("volume", "ls", "--trash", "--format", "{{.Volume}} {{.Node}} {{.Size}}")) }
+	contains(t, trash(), "shop_data h2 3MB", "shop_wal h2")
 
 	// A drained home keeps the service from running, unless the volumes move first.
 	contains(t, m.Shoal("node", "update", "--availability", "drain", "h3").Stderr, "service shop_db cannot run elsewhere")
@@ -91,7 +93,11 @@ func TestVolumes(t *testing.T) {
 
 	refused(t, m.Shoal("volume", "rm", "shop_data"), "in use by service shop_db")
 	testbed.Must(t, m.Shoal("stack", "rm", "--detach=false", "shop"))
+	testbed.Must(t, m.Shoal(append([]string{"volume", "rm"}, strings.Fields(testbed.Must(t, m.Shoal("volume", "ls", "--trash", "-q")))...)...))
 	testbed.Must(t, m.Shoal("volume", "rm", "shop_data"))
+	if left := trash(); strings.TrimSpace(left) != "" {
+		t.Errorf("after a user has removed the trash and a volume, the trash has: %s", left)
+	}
 	testbed.Must(t, m.Shoal("volume", "rm", "--keep-data", "shop_wal"))
 	hasNoData(t, b, "shop_wal")
 	if _, err := os.Stat(volumeFile(b, "shop_wal", "log")); err != nil {
