@@ -76,10 +76,11 @@ func (v *Volume) CopyOn(nodeID string) (VolumeCopy, bool) {
 	return v.Copies[i], true
 }
 
-// Two values of Volume.Lost.
+// Some values of Volume.Lost.
 const (
-	VolumeRemoved   = "it was removed from the engine"
-	VolumeRecreated = "it was removed from the engine, and an empty volume of the same name was created"
+	VolumeRemoved    = "it was removed from the engine"
+	VolumeRecreated  = "it was removed from the engine, and an empty volume of the same name was created"
+	VolumeRolledBack = "the node has an older generation of the data, as after a rollback of its disk to a snapshot"
 )
 
 // VolumeGoneMarker is part of every message from VolumeMissing, also in release fffd74c.
@@ -119,6 +120,10 @@ type VolumeCopy struct {
 	// Unwanted is set if the copy is to be deleted.
 	Unwanted bool `json:",omitempty"`
 }
+
+// AwaitsConfirmation reports whether the replica refuses transfers because this volume has shrunk, or another
+// one that is replicated with it.
+func (c VolumeCopy) AwaitsConfirmation() bool { return strings.Contains(c.Problem, ShrunkMarker) }
 
 // FormerHome is a node that had the data of a volume, which is not used any more.
 type FormerHome struct {

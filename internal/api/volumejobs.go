@@ -117,8 +117,9 @@ const (
 	JobIdentify     JobKind = "identify"      // store the identity of the volume's data
 )
 
-// ShrunkMarker is part of the error of a transfer that was refused because the volume has shrunk.
-const ShrunkMarker = "the volume has shrunk"
+// ShrunkMarker is part of the error of a transfer that was refused because a volume has shrunk. It
+// follows the word "volume" and the name.
+const ShrunkMarker = " has shrunk from "
 
 // CopyPermission is what a node asks the leader before another one, From, writes its copy of a volume.
 type CopyPermission struct{ Volume, From string }

@@ -217,6 +217,11 @@ func relabel(u *volumes.Use, change api.VolumeChange) error {
 	if _, err := api.ReadVolumeSettings(labels); err != nil {
 		return control.Invalid("%v", err)
 	}
+	if labels[api.ShrinkLabel] != u.Labels[api.ShrinkLabel] && u.Lost != api.VolumeRolledBack && u.Lost != api.VolumeRecreated {
+		// The home learns this setting with the identity, and then says again whether the data is lost.
+		u.Edit().Identified = false
+		u.Lost = ""
+	}
 	u.Edit().Labels = labels
 	return nil
 }

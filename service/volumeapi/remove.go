@@ -46,6 +46,8 @@ func remove(ctx context.Context, c *control.Control, name string, how removal) e
 			return idle(u)
 		case how.force && (u.State == api.VolumeRemoving && u.Problem != "" || u.Operation != nil):
 			return tx.Delete(api.KindVolume, u.ID)
+		case u.Unverified && u.State == api.VolumeLocating && u.Problem == "":
+			return idle(u) // the nodes are about to say where its data is
 		case !how.keepData || u.Home == "":
 		case u.State == api.VolumeRemoving:
 			return refuse("the data of volume %s is being deleted already", name)
@@ -60,7 +62,7 @@ func remove(ctx context.Context, c *control.Control, name string, how removal) e
 		v.State = api.VolumeRemoving
 		// If the record is in doubt, the user may not have meant the data that the nodes have.
 		v.Purge = how.purge && !v.Unverified
-		if v.Unverified {
+		if len(v.Conflict) > 0 {
 			v.Data = v.Data.Next(c.Now(), conflicting(v)...)
 		}
 		v.Unverified, v.Conflict = false, nil

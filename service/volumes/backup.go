@@ -29,6 +29,10 @@ func (p *planner) backUp(u *Use) {
 		Group{u}.Fail(p.Away(u.Home), p.now)
 		return
 	}
+	if u.Lost == api.VolumeRolledBack { // the home itself notices other losses
+		Group{u}.Fail(api.VolumeMissing(u.Name, p.NodeName(u.Home), u.Lost), p.now)
+		return
+	}
 	r, done := p.do(work{key: key(op.ID, string(op.Phase)), nodeID: u.Home, patience: longPatience, routine: op.Scheduled, job: api.VolumeJob{
 		Kind: api.JobBackup, Volumes: Group{u}.jobVolumes(), Backup: p.planForJob(u, op), Limit: op.Backup.Limit,
 		Pause: !u.Settings().NoPause, ClusterID: p.view.Cluster().ID, TakeOver: op.TakeOver, ConfirmPrune: op.ConfirmPrune,

@@ -34,7 +34,7 @@ func (p *planner) copies(g Group) {
 		}
 		// A copy goes only when it is not needed: while the home is down, it may be the last.
 		for i, c := range u.Copies {
-			awaitsConfirmation := c.Shrunk && s.Copies > 1
+			awaitsConfirmation := c.AwaitsConfirmation() && s.Copies > 1
 			spare := c.At.IsZero() || c.NodeID == u.Home || complete && homeHasData && !awaitsConfirmation
 			// Those of a former home come one by one, and are judged when all are there.
 			coming := slices.ContainsFunc(g, func(o *Use) bool { return o.isFormer(c.NodeID) }) && !c.At.IsZero() && s.Copies > 1
@@ -149,11 +149,11 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 			continue
 		}
 		c.TriedAt = r.at.UTC()
-		if errdefs.IsUnavailable(r.err) && c.Shrunk {
+		if errdefs.IsUnavailable(r.err) && c.AwaitsConfirmation() {
 			continue // the user still needs the earlier message
 		}
 		c.Problem = r.err.Error()
-		c.Shrunk = strings.Contains(c.Problem, api.ShrunkMarker)
+		c.Shrunk = strings.Contains(c.Problem, "volume "+u.Name+api.ShrunkMarker)
 		if !errdefs.IsUnavailable(r.err) {
 			c.Failures++
 		}

@@ -82,6 +82,8 @@ func (n *node) claim(v api.TaskVolume) string {
 		return ""
 	case v.Identified && d.identity.IsUnset() && d.data == nil:
 		return api.VolumeRecreated
+	case v.Identified && v.Data.Replaces(d.identity):
+		return api.VolumeRolledBack
 	}
 	d.assign(v.Data)
 	return d.loss()

@@ -26,6 +26,9 @@ func (p *planner) failOver(g Group) bool {
 	if to == "" || !p.suitable(g)(p.node(to)) || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
 		return false
 	}
+	if g.isFrozenAt(to) {
+		return false
+	}
 	if p.node(home) != nil && (!p.due(since, s.Failover) || !p.due(p.leading, min(s.Failover, copyRetry))) {
 		return false
 	}
@@ -51,6 +54,12 @@ func (p *planner) confirmFailover(g Group, to string) bool {
 		confirmed = confirmed && answered && !u.Changed()
 	}
 	return confirmed
+}
+
+// isFrozenAt reports whether the replicas on a node have refused the latest transfers. They may be days old.
+func (g Group) isFrozenAt(nodeID string) bool {
+	c, _ := g[0].CopyOn(nodeID)
+	return c.AwaitsConfirmation()
 }
 
 // stayingTask returns a task that is taken to serve on, with the data of a group, while its node is cut off;
@@ -81,6 +90,9 @@ func (s *Survey) Remedy(g Group) string {
 	text := fmt.Sprintf("\"shoal volume failover %s\" goes on with the copy of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), s.NodeName(to))
 	if t := s.stayingTask(g); t != nil {
 		return fmt.Sprintf("%s has the label %s and may still be serving, so there is no automatic failover; %s", s.taskName(t), api.StayLabel, text)
+	}
+	if g.isFrozenAt(to) {
+		return "replication stopped when the volume shrank, so there is no automatic failover; " + text
 	}
 	if !settings.Manual && len(g.Users()) > 0 && s.suitable(g)(s.node(to)) {
 		text += ", as the swarm does by itself at " + since.Add(settings.Failover).UTC().Format("15:04:05 MST")

@@ -18,7 +18,7 @@ import (
 const identifyAgain = time.Minute
 
 // identify has the home store the identity of the volume's data, and learns it if the home knows better.
-func (p *planner) identify(u *Use) {
+func (p *planner) identify(u *Use, g Group) {
 	if u.Home == "" || u.Unverified {
 		return
 	}
@@ -29,16 +29,23 @@ func (p *planner) identify(u *Use) {
 		return
 	}
 	job := api.VolumeJob{Kind: api.JobIdentify, Volumes: Group{u}.jobVolumes()}
-	r, done := p.do(work{key: key(u.ID, "identify", u.Home, u.Data.ID), nodeID: u.Home, job: job, patience: shortPatience, again: identifyAgain})
+	r, done := p.do(work{key: key(u.ID, "identify", u.Home, u.Data.ID, u.Labels[api.ShrinkLabel]), nodeID: u.Home, job: job, patience: shortPatience, again: identifyAgain})
 	switch {
 	case !done || r.err != nil:
 	case r.Data.ID != u.Data.ID:
 		u.setData(r.Data.Next(p.now, u.Data))
 	default:
 		u.Edit().Identified = true
+		g.retryRefusedTransfers()
+	}
+}
+
+// retryRefusedTransfers repeats the transfers that waited for a confirmation, because a user may have given it.
+func (g Group) retryRefusedTransfers() {
+	for _, u := range g {
 		for i, c := range u.Copies {
-			if c.Shrunk { // a user may have confirmed the data, so the transfer is repeated now
-				u.Copies[i].TriedAt = time.Time{}
+			if c.AwaitsConfirmation() {
+				u.Edit().Copies[i].TriedAt = time.Time{}
 			}
 		}
 	}
@@ -81,9 +88,14 @@ func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
 		return api.VolumeRemoved
 	case u.Identified && home.Data.IsUnset() && !home.HasData && s.identifies(u.Home):
 		return api.VolumeRecreated
+	case u.isRolledBack(home):
+		return api.VolumeRolledBack
 	}
 	return ""
 }
+
+// isRolledBack reports whether a node has an older generation than the home is known to have had.
+func (u *Use) isRolledBack(f api.VolumeFacts) bool { return u.Identified && u.Data.Replaces(f.Data) }
 
 // hasRejoined reports whether a node may be the machine of a former node, which has joined again under a new
 // ID. A clone of that machine would have the same data, but only as of the time when it was made.
@@ -95,7 +107,11 @@ func (s *Survey) hasRejoined(formerID, nodeID string) bool {
 	if n == nil || former.Status.State != swarm.NodeStateDown {
 		return false
 	}
-	return former.Status.Message == control.NodeLeft || former.Description.Hostname == n.Description.Hostname
+	return former.Status.Message == control.NodeLeft || s.hasSameHostname(formerID, nodeID)
+}
+
+func (s *Survey) hasSameHostname(a, b string) bool {
+	return s.node(a) != nil && s.node(b) != nil && s.node(a).Description.Hostname == s.node(b).Description.Hostname
 }
 
 // identified returns the data with an identity that nodes have reported, by node.
@@ -176,6 +192,10 @@ func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 		}
 		places = append(places, "node "+node+" has "+place)
 		commands = append(commands, command)
+	}
+	if len(rivals) == 1 && u.Home == "" {
+		return fmt.Sprintf("no node that is up has the volume, but %s. It may be left from an earlier volume of this name. "+
+			"Promote the replica with %s, or start empty: \"shoal volume update --force --home NODE %s\"", places[0], commands[0], u.Name)
 	}
 	if len(rivals) == 1 {
 		return fmt.Sprintf("the node with its newest data does not answer, and %s. Start that node, promote the replica with %s, "+

@@ -133,8 +133,11 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 		p.reconcileHome(u, f)
 	case u.isFormer(nodeID):
 		return
+	case f.Exists && !u.Identified && u.Data.Replaces(f.Data) && p.hasSameHostname(u.Home, nodeID) && p.hasRejoined(u.Home, nodeID):
+		u.Edit().Home = nodeID // the machine left before it had stored the record's identity
+		u.unverify(p.now)
+		return
 	case f.HasData && u.Identified && u.Data.Replaces(f.Data):
-		// Before the home is identified, this may be its own machine, which has joined again.
 		u.addFormer(nodeID, p.now, false)
 	}
 	if p.identifies(nodeID) {
@@ -169,7 +172,7 @@ func (p *planner) contradicts(u *Use, nodeID string, f api.VolumeFacts) bool {
 	if r := f.Replica; u.Data.Misses(f.Data) || r != nil && r.Complete && u.Data.Misses(r.Data) {
 		return true
 	}
-	return f.HasData && !f.Data.IsUnset() && f.Data.ID == u.Data.ID && p.hasRejoined(u.Home, nodeID)
+	return (f.Exists || f.Lost != "") && !f.Data.IsUnset() && f.Data.ID == u.Data.ID && p.hasRejoined(u.Home, nodeID)
 }
 
 func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
@@ -187,7 +190,7 @@ func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
 	case !u.Identified || loss != "" || f.Data.ID == u.Data.ID || !p.identifies(u.Home):
 	case f.Data.IsUnset(): // a user has put the data into a new volume
 		u.Edit().Identified = false
-	default: // the node's disk was exchanged, or restored from a snapshot
+	default: // the node's disk was exchanged
 		u.unverify(p.now)
 	}
 }

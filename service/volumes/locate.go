@@ -96,7 +96,7 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 		u.abandonArrival()
 		u.end("another home was chosen", true, now)
 	}
-	sameData := u.Home == nodeID || !chosen.Data.IsUnset() && chosen.Data.ID == u.Data.ID
+	sameData := u.Home == nodeID && !u.isRolledBack(chosen) || !chosen.Data.IsUnset() && chosen.Data.ID == u.Data.ID
 	replaced := append(u.knownData(facts), chosen.Data)
 	if sameData && chosen.HasData && len(u.Conflict) == 0 && chosen.Data.Line == u.Data.Line {
 		u.setData(u.Data.Next(now, replaced...))
@@ -169,7 +169,12 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 		return location{Problem: problem}
 	}
 	if !slices.ContainsFunc(with, func(id string) bool { return facts[id].Data.IsUnset() }) {
-		found := slices.DeleteFunc(identified(facts), func(f api.FoundData) bool { return !f.Replica && !slices.Contains(with, f.NodeID) })
+		found := slices.DeleteFunc(identified(facts), func(f api.FoundData) bool {
+			if f.Replica {
+				return isReplicaOfEmpty(f, facts)
+			}
+			return !slices.Contains(with, f.NodeID)
+		})
 		if newest := u.newest(found); len(newest) > 0 {
 			return s.choose(u, newest)
 		}
@@ -184,6 +189,16 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 		return location{Home: with[0], Created: true}
 	}
 	return s.undecided(u, "it has data on "+s.nodeList(with))
+}
+
+// isReplicaOfEmpty reports whether a node has the volume of a replica, and has nothing in it.
+func isReplicaOfEmpty(replica api.FoundData, facts map[string]api.VolumeFacts) bool {
+	for _, f := range facts {
+		if f.Exists && !f.HasData && (f.Data.ID == replica.Data.ID || f.Data.Replaces(replica.Data)) {
+			return true
+		}
+	}
+	return false
 }
 
 // silentNode returns a problem if a node is up, and has not answered.

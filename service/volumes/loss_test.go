@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/internal/api"
 	"shoal/service/volumeapi"
 )
@@ -84,6 +86,59 @@ func TestLostData(t *testing.T) {
 			w.locked(func() { w.nodes["n1"].dir("data") })
 			w.shows("data", api.VolumeStateMissing, api.VolumeRecreated)
 			w.never("db")
+		},
+		"the disk is rolled back to an older generation": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			var snapshot dir
+			w.locked(func() { snapshot = *w.nodes["n1"].dirs["data"] })
+			saved := w.saveCluster()
+			w.restoreCluster(saved)
+			time.Sleep(time.Hour)
+			w.crash("n1")
+			w.locked(func() {
+				w.noteDestroyed(w.nodes["n1"], "data")
+				w.nodes["n1"].dirs["data"] = &snapshot
+			})
+			w.shows("data", api.VolumeStateMissing, api.VolumeRolledBack)
+			w.restoreCluster(w.saveCluster())
+			w.never("db")
+			w.must(w.failOver("data", "", true))
+			w.runs("db", "n2")
+			w.rest()
+		},
+		"an empty volume with a replica is deployed again": func(w *world) {
+			readOnly := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true }
+			w.deploy("db", "n1", mounts("data", "shoal.copies=2"), readOnly)
+			w.rest()
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.create("db", mounts("data", "shoal.copies=2"), readOnly)
+			w.rest()
+			if w.record.has("unverified=true") {
+				w.t.Error("there was a conflict")
+			}
+		},
+		"one volume of a service shrinks": func(w *world) {
+			w.deploy("db", "n1", mounts("data", "shoal.copies=2"), mounts("log"))
+			w.rest()
+			w.empty("n1", "log")
+			w.plant("n1", "log")
+			time.Sleep(24 * time.Hour)
+			if w.status("data").Copies[0].Shrunk || !w.status("log").Copies[0].Shrunk {
+				w.t.Fatalf("%+v, %+v", w.status("data"), w.status("log"))
+			}
+			w.lose("n1")
+			w.never("db")
+			w.shows("data", "down", "no automatic failover")
+			w.reconnect("n1")
+			w.runs("db", "n1")
+			began := time.Now()
+			w.must(volumeapi.Confirm(w.ctx, w.Control, "log"))
+			w.rest()
+			if took := time.Since(began); took > time.Minute || w.onlyInTrash().Volume != "log" {
+				w.t.Errorf("after %s, the trash has %+v", took, w.onlyInTrash())
+			}
 		},
 		"the volume shrinks while it is in use": func(w *world) {
 			w.withCopy(nil)

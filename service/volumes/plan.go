@@ -129,7 +129,7 @@ func (p *planner) maintain(g Group) {
 			p.remove(u)
 		default:
 			p.confirm(u)
-			p.identify(u)
+			p.identify(u, g)
 			p.backUp(u)
 			p.release(u)
 		}

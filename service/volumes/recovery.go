@@ -176,9 +176,13 @@ func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, n
 		v.Fresh, v.Notice, v.Bytes = false, "", 0
 	}
 	v.Unverified = false
+	if slices.ContainsFunc(identified(facts), func(f api.FoundData) bool { return f.Replica && f.Data.ID == v.Data.ID }) {
+		v.Identified = true // only a home that had this identity can have sent it
+	}
 	v.Lost = s.LossAtHome(u, home)
 	// Nodes that have not answered may have newer data. A new generation shows later that both were written.
 	switch {
+	case u.isRolledBack(home): // a new generation would hide that
 	case !home.Data.IsUnset() && !v.Data.Replaces(home.Data):
 		u.setData(home.Data.Next(now, v.Data))
 	case v.Lost == "" || !home.Data.IsUnset():

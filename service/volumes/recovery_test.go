@@ -240,6 +240,22 @@ func TestRejoin(t *testing.T) {
 			w.must(clusterapi.RemoveNode(w.ctx, w.Control, "n1", false))
 			w.rest()
 		},
+		"one of its volumes is empty": func(w *world) {
+			readOnly := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[1].ReadOnly = true }
+			w.deploy("db", "n1", mounts("data", "shoal.copies=2"), mounts("uploads", "shoal.home=true"), readOnly)
+			w.rest()
+			id := w.rejoin("n1")
+			w.runs("db", id)
+			w.must(clusterapi.RemoveNode(w.ctx, w.Control, "n1", false))
+			w.rest()
+		},
+		"it has not stored its latest identity": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			w.failJobs(api.JobIdentify, false)
+			w.restoreCluster(w.saveCluster())
+			w.runs("db", w.rejoin("n1"))
+		},
 		"its old entry is removed at once": func(w *world) {
 			w.withCopy(nil)
 			w.rest()

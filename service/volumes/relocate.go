@@ -206,7 +206,9 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		if op.Kind != api.OperationMove {
 			text = fmt.Sprintf("is on %s: %s", p.NodeName(op.To), op.Notice)
 			for i := range v.Copies {
-				v.Copies[i].Shrunk = false
+				if v.Copies[i].AwaitsConfirmation() {
+					v.Copies[i].Shrunk, v.Copies[i].Problem = false, ""
+				}
 				v.Copies[i].TriedAt = time.Time{} // they have other data, which the next failover would bring back
 			}
 		}

@@ -202,6 +202,13 @@ func (r *record) note(format string, args ...any) {
 	r.lines = append(r.lines, fmt.Sprintf("%8.2f ", time.Since(r.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
+// has reports whether a line of the history has a text.
+func (r *record) has(text string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.lines, func(line string) bool { return strings.Contains(line, text) })
+}
+
 func (r *record) allowEarlier(volume string, allow bool) (was, ever bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -79,7 +79,7 @@ func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobRe
 // to be, unless the target has no room for it.
 func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	name := job.Volumes[0].Name
-	v, err := a.source(ctx, name)
+	v, _, err := a.source(ctx, job.Volumes[0], true)
 	if err != nil {
 		return r, err
 	}

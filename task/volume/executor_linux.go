@@ -94,7 +94,10 @@ func (v local) claim(want api.TaskVolume, node, containerID string) error {
 	if v.usable() != nil {
 		return nil
 	}
-	_, recorded := v.record()
+	was, recorded := v.record()
+	if want.Identified && want.Data.Replaces(was.Data) {
+		return errors.New(api.VolumeMissing(v.name, node, api.VolumeRolledBack))
+	}
 	if !recorded && want.Identified && !v.hasData() {
 		return errors.New(api.VolumeMissing(v.name, node, api.VolumeRecreated))
 	}
@@ -106,6 +109,8 @@ func (v local) claim(want api.TaskVolume, node, containerID string) error {
 	_, _ = v.editRecord(func(r *record) {
 		if !want.Data.IsUnset() {
 			r.assign(want.Data)
+		}
+		if !want.Data.IsUnset() || want.Arriving { // otherwise, the volume's settings are unknown
 			r.MayShrink = want.MayShrink
 		}
 		if loss = r.see(v.look()); loss == "" && containerID != "" {
@@ -161,7 +166,10 @@ func (e *Executor) exited(ctx context.Context, containerID string) {
 		}
 		v := local{found, want.Name}
 		if r, _ := v.record(); slices.Contains(r.Containers, containerID) && !v.left() {
-			v.observe(func(r *record) { r.exited(containerID) })
+			_, _ = v.editRecord(func(r *record) {
+				r.see(v.look())
+				r.exited(containerID)
+			})
 		}
 	}
 }

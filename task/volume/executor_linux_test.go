@@ -101,7 +101,7 @@ func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
 		"the application empties its volume": {func(h *host) { h.removeFiles(); h.exit() }, ""},
 		"it does so just before a reboot":    {func(h *host) { h.removeFiles() }, ""},
 		"it empties a volume that has backups": {func(h *host) {
-			_, err := h.agent.source(h.Context(), "data")
+			_, _, err := h.agent.source(h.Context(), api.JobVolume{Name: "data"}, true)
 			must(h.T, err)
 			h.removeFiles()
 			h.exit()
@@ -138,7 +138,7 @@ func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.loss) {
 				t.Fatalf("got %v, want %q", err, c.loss)
 			}
-			if _, err := h.agent.source(t.Context(), "data"); err == nil && c.loss != api.VolumeRecreated {
+			if _, _, err := h.agent.source(t.Context(), api.JobVolume{Name: "data"}, true); err == nil && c.loss != api.VolumeRecreated {
 				t.Error("the volume can be backed up")
 			}
 			h.volume.Data, h.volume.Identified = h.volume.Data.Next(occasion), c.loss == api.VolumeRecreated
@@ -196,4 +196,37 @@ func TestOlderLeaderStartsAnew(t *testing.T) {
 	}
 	h.volume.Expected = false
 	must(t, h.start())
+}
+
+// TestRecordBeginsUnderRunningTask, as at an upgrade. The task removes its socket when it stops.
+func TestRecordBeginsUnderRunningTask(t *testing.T) {
+	h := newHost(t)
+	h.put("data", "socket")
+	must(t, runOn(t, h.agent, api.VolumeJob{Kind: api.JobIdentify}, api.JobVolume{Name: "data", Data: h.volume.Data}))
+	h.removeFiles()
+	h.volume.Expected, h.volume.Identified = true, true
+	must(t, h.start())
+}
+
+func TestTaskDoesNotStartOnOlderGeneration(t *testing.T) {
+	h := newHost(t)
+	h.run()
+	older := h.volume.Data
+	h.volume.Data = older.Next(occasion)
+	if err := h.start(); err == nil || !strings.Contains(err.Error(), api.VolumeRolledBack) || h.facts().Data.ID != older.ID {
+		t.Errorf("%v, %+v", err, h.facts())
+	}
+}
+
+// TestQueueWithBackups: the label counts from the next backup on, whatever the task was told.
+func TestQueueWithBackups(t *testing.T) {
+	h := newHost(t)
+	h.run()
+	queue := api.JobVolume{Name: "data"}
+	_, _, err := h.agent.source(t.Context(), queue, true)
+	must(t, err)
+	h.removeFiles()
+	queue.Labels = map[string]string{api.ShrinkLabel: "true"}
+	_, _, err = h.agent.source(t.Context(), queue, true)
+	must(t, err)
 }

@@ -18,6 +18,7 @@ func (a *Agent) identify(ctx context.Context, v api.JobVolume) (api.JobResult, e
 	}
 	r, err := own.editRecord(func(r *record) {
 		r.assign(v.Data)
+		r.MayShrink = settingsOf(v).MayShrink
 		r.see(own.look())
 	})
 	return api.JobResult{Data: r.Data}, err
@@ -40,14 +41,16 @@ func (v local) mayGiveUp(known api.DataIdentity) error {
 	return nil
 }
 
-// source returns a volume that is to be backed up, and so has to have its data.
-func (a *Agent) source(ctx context.Context, name string) (local, error) {
-	v, _, err := a.sourceWith(ctx, name, func(r *record) { r.Valued = true })
-	return v, err
+// settingsOf returns the settings of a job's volume. Labels that are wrong keep their defaults.
+func settingsOf(v api.JobVolume) api.VolumeSettings {
+	settings, _ := api.ReadVolumeSettings(v.Labels)
+	return settings
 }
 
-// sourceWith returns a volume that has to have its data, and its record after a change.
-func (a *Agent) sourceWith(ctx context.Context, name string, change func(*record)) (local, record, error) {
+// source returns a volume that is to be read, and so has to have its data. valued says that the user has asked for
+// a replica or a backup of this very volume.
+func (a *Agent) source(ctx context.Context, volume api.JobVolume, valued bool) (local, record, error) {
+	name := volume.Name
 	v, ok, err := a.find(ctx, name)
 	if err != nil {
 		return v, record{}, err
@@ -55,9 +58,12 @@ func (a *Agent) sourceWith(ctx context.Context, name string, change func(*record
 	if !ok || v.left() {
 		return v, record{}, fmt.Errorf("volume %s is gone from its engine", name)
 	}
-	r, loss := v.observe(change)
+	r, loss := v.observe(func(r *record) { r.MayShrink = settingsOf(volume).MayShrink })
 	if loss != "" {
 		return v, r, fmt.Errorf("volume %s has lost its data: %s", name, loss)
+	}
+	if valued && !r.Valued {
+		r, _ = v.observe(func(r *record) { r.Valued = true })
 	}
 	return v, r, nil
 }

@@ -37,7 +37,7 @@ func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 		// The node's own troubles last. All else is the sender's, the leader's or the connection's.
 		var errno syscall.Errno
 		var path *fs.PathError
-		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.Is(err, errShrunk)
+		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.As(err, new(shrunkError))
 		got = receipt{Error: fmt.Sprintf("the copy on %s: %v", a.hostname(), err), Repeat: !lasts}
 	}
 	endIndex()

@@ -27,6 +27,8 @@ type record struct {
 	Directory directory `json:",omitzero"`
 	// Containers lists those of tasks that were started with the volume, and were not seen to exit.
 	Containers []string `json:",omitempty"`
+	// Idle is set while no task is known to use the data. It is not set in a record that begins while a task runs.
+	Idle bool `json:",omitempty"`
 	// Valued is set once the user has had the data replicated or backed up.
 	Valued bool `json:",omitempty"`
 	// MayShrink is the volume's setting, as of its last task or transfer.
@@ -63,7 +65,7 @@ func (r record) loss(now sighting) string {
 		return "its directory is missing, or was replaced by an empty one"
 	case r.MayShrink:
 		return ""
-	case r.Valued || len(r.Containers) == 0:
+	case r.Valued || r.Idle:
 		return "its directory was emptied (if that is normal for this volume, give it the label " + api.ShrinkLabel + "=true)"
 	}
 	return ""
@@ -89,6 +91,7 @@ func (r *record) assign(data api.DataIdentity) {
 }
 
 func (r *record) started(containerID string) {
+	r.Idle = false
 	if !slices.Contains(r.Containers, containerID) {
 		r.Containers = append(r.Containers, containerID)
 	}
@@ -97,6 +100,7 @@ func (r *record) started(containerID string) {
 
 func (r *record) exited(containerID string) {
 	r.Containers = slices.DeleteFunc(r.Containers, func(id string) bool { return id == containerID })
+	r.Idle = len(r.Containers) == 0
 }
 
 // look returns the present state of the volume's directory.
@@ -161,17 +165,17 @@ func (v local) editRecord(change func(*record)) (record, error) {
 	return r, atomicfile.Write(v.beside(recordFile), raw, 0o600)
 }
 
-// observe brings the volume's record up to date, if it has one, and returns why its data is lost.
+// observe changes the volume's record and brings it up to date, if there is one. It returns why the data is lost.
 func (v local) observe(change func(*record)) (r record, loss string) {
 	if _, ok := v.record(); !ok {
 		return record{}, ""
 	}
 	// A record that cannot be written, as on a full disk, still shows whether the data is there.
 	r, _ = v.editRecord(func(r *record) {
-		loss = r.see(v.look())
 		if change != nil {
 			change(r)
 		}
+		loss = r.see(v.look())
 	})
 	return r, loss
 }

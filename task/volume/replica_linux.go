@@ -118,8 +118,20 @@ func (a *Agent) guardReplica(ctx context.Context, replica local, v api.JobVolume
 // along with another volume of its service, and a cache or a folder for sockets must not hold that one up.
 const maxScratchBytes = 100 << 20
 
-// errShrunk is the kind of error for a transfer that needs a user's confirmation.
-var errShrunk = errors.New(api.ShrunkMarker)
+// shrunkError is the error of a transfer that needs a user's confirmation.
+type shrunkError struct {
+	volume    string
+	now, next mirror.Size
+}
+
+func (e shrunkError) Error() string {
+	size := func(s mirror.Size) string {
+		return fmt.Sprintf("%s (files: %d)", units.HumanSize(float64(s.Bytes)), s.Files)
+	}
+	return fmt.Sprintf("volume %s"+api.ShrunkMarker+"%s to %s, so the replica keeps the earlier data. "+
+		"If that is intended, run \"shoal volume confirm %[1]s\"; if it is normal for this volume, give it the label %[4]s=true; "+
+		"otherwise \"shoal volume failover --force %[1]s\" goes back to the replica", e.volume, size(e.now), size(e.next), api.ShrinkLabel)
+}
 
 // checkShrinking returns an error if a transfer would replace a replica with far less data.
 func checkShrinking(o offer, replica *mirror.Replica) error {
@@ -129,7 +141,5 @@ func checkShrinking(o offer, replica *mirror.Replica) error {
 	if !o.Guarded || settings.MayShrink || mayBeScratch || !api.DataSize(next).IsFarSmallerThan(api.DataSize(now)) {
 		return nil
 	}
-	return fmt.Errorf("%w from %s in %d files to %s in %d files, so the replica keeps the earlier data. "+
-		"If that is intended, run \"shoal volume confirm %s\"; otherwise \"shoal volume failover --force %[6]s\" goes back to the replica",
-		errShrunk, units.HumanSize(float64(now.Bytes)), now.Files, units.HumanSize(float64(next.Bytes)), next.Files, o.Volume)
+	return shrunkError{o.Volume, now, next}
 }

@@ -104,11 +104,7 @@ type transfer struct {
 
 func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (stats mirror.Stats, err error) {
 	name := volume.Name
-	settings, _ := api.ReadVolumeSettings(volume.Labels)
-	v, own, err := a.sourceWith(ctx, name, func(r *record) {
-		r.Valued = r.Valued || settings.Copies > 1
-		r.MayShrink = settings.MayShrink
-	})
+	v, own, err := a.source(ctx, volume, settingsOf(volume).Copies > 1)
 	if err == nil && t.job.Final {
 		err = a.unused(ctx, name)
 	}

@@ -39,7 +39,6 @@ func (a *Agent) toTrash(ctx context.Context, v api.JobVolume, reason, dir string
 
 // fillTrash is toTrash for a caller that holds a.trashing. It returns the volume in the trash.
 func (a *Agent) fillTrash(ctx context.Context, v api.JobVolume, reason, dir string, move func(to string) error) (local, error) {
-	settings, _ := api.ReadVolumeSettings(v.Labels) // labels that are wrong keep their defaults
 	now, id := time.Now().UTC(), api.NewID()
 	entry := api.TrashEntry{
 		Name:      api.TrashPrefix + v.Name + "." + now.Format("20060102-150405") + "-" + id[len(id)-4:],
@@ -48,7 +47,7 @@ func (a *Agent) fillTrash(ctx context.Context, v api.JobVolume, reason, dir stri
 		Labels:    v.Labels,
 		Bytes:     diskUsage(dir, now.Add(measureTime)),
 		DeletedAt: now,
-		ExpiresAt: now.Add(settings.Trash),
+		ExpiresAt: now.Add(settingsOf(v).Trash),
 	}
 	defer a.trashChanged.Notify()
 	to, err := a.create(ctx, entry.Name, map[string]string{ownerLabel: v.Name})

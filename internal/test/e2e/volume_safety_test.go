@@ -77,7 +77,9 @@ func TestVolumeSafety(t *testing.T) {
 	// A replica that is no longer needed goes to the trash, from which one command restores it.
 	replicated("h2")
 	testbed.Must(t, m.Shoal("volume", "update", "--label-add", "shoal.copies=1", "shop_data"))
-	inTrash := func() testbed.Result { return m.Shoal("volume", "ls", "--trash", "--quiet", "--filter", "name=shop_data") }
+	inTrash := func() testbed.Result {
+		return m.Shoal("volume", "ls", "--trash", "--quiet", "--filter", "name=shop_data")
+	}
 	shown(t, inTrash, api.TrashPrefix+"shop_data.")
 	name := strings.TrimSpace(inTrash().Stdout)
 	contains(t, m.Shoal("volume", "ls").Stderr, "In the trash of h2", name)

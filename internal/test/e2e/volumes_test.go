@@ -56,7 +56,9 @@ func TestVolumes(t *testing.T) {
 		t.Fatalf("after the move: %+v", s)
 	}
 	hasNoData(t, a)
-	trash := func() string { return testbed.Must(t, m.Shoal("volume", "ls", "--trash", "--format", "{{.Volume}} {{.Node}} {{.Size}}")) }
+	trash := func() string {
+		return testbed.Must(t, m.Shoal("volume", "ls", "--trash", "--format", "{{.Volume}} {{.Node}} {{.Size}}"))
+	}
 	contains(t, trash(), "shop_data h2 3MB", "shop_wal h2")
 
 	// A drained home keeps the service from running, unless the volumes move first.
