@@ -226,7 +226,7 @@ func (p *planner) backingOff(t *task) bool { return t.Failures > 0 && p.waitsToR
 // waitsToRestart reports whether a task must not run yet. One that was created in the future
 // does not wait: the clock was set back since, and its time may be days away.
 func (p *planner) waitsToRestart(t *task) bool {
-	return t.NotBefore.After(p.now) && t.CreatedAt.Sub(p.now) <= clockSkew
+	return t.NotBefore.After(p.now) && t.CreatedAt.Sub(p.now) <= clockSkew && !p.volumeRepaired(t)
 }
 
 // backoffMessage says what a task in backoff waits for.

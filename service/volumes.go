@@ -174,6 +174,11 @@ func (p *planner) heldByVolumes(t *task) bool {
 	return held
 }
 
+// volumeRepaired reports whether a volume of a task has got its data back since the task's predecessor failed.
+func (p *planner) volumeRepaired(t *task) bool {
+	return slices.ContainsFunc(p.pin(t).volumes, func(vol *api.Volume) bool { return vol.RepairedAt.After(t.CreatedAt) })
+}
+
 // hasSlotVolumes reports whether each slot of the service has data of its own.
 func (p *planner) hasSlotVolumes() bool {
 	return len(p.service.Homes) > 0 && slices.ContainsFunc(api.VolumeMounts(p.serviceID, &p.service.Spec, 1), func(m api.VolumeMount) bool {

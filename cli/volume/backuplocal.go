@@ -61,6 +61,9 @@ func withRepository(ctx context.Context, name string, plan api.BackupPlan, use f
 	if errors.Is(err, fs.ErrPermission) && plan.IsDirectory() {
 		return fmt.Errorf("%w; the daemon writes backups that only root can read: run this as root, or on a copy that you own", err)
 	}
+	if errors.Is(err, backup.ErrNoRepository) && plan.IsDirectory() {
+		return fmt.Errorf("%w; this command reads the directory of this machine, so run it on the node that has the backups", err)
+	}
 	if err != nil {
 		return err
 	}

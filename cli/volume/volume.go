@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -97,6 +98,9 @@ func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/cancel", nil, nil) })
 }
 
+// stopWait is how long a removal waits for the containers of a service that was just removed.
+const stopWait = 30 * time.Second
+
 func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error {
 		if strings.HasPrefix(name, api.TrashPrefix) {
@@ -108,11 +112,14 @@ func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if err := remove(); err != nil {
 			return err
 		}
+		began := time.Now()
 		return watch(ctx, cli, name, func(s *api.VolumeStatus) (bool, error) {
 			switch {
 			case s == nil || s.State != string(api.VolumeRemoving):
 				return true, nil
 			case s.Problem == "":
+				return false, nil
+			case strings.Contains(s.Problem, "in use by container") && time.Since(began) < stopWait:
 				return false, nil
 			case in.Bool("force"):
 				return true, remove()

@@ -18,6 +18,8 @@ type DataIdentity struct {
 	// Earlier lists the IDs of the generations that this one has replaced, newest first. If there are too
 	// many, those in the middle are dropped.
 	Earlier []string `json:",omitempty"`
+	// Origin is the ID of the first generation. A volume that is removed and created again has another one.
+	Origin string `json:",omitempty"`
 	// Line changes when the data does not continue the previous generation, such as after a restore. A
 	// replica of another line is moved to the trash instead of being overwritten.
 	Line string `json:",omitempty"`
@@ -42,6 +44,10 @@ func (d DataIdentity) Next(now time.Time, replaced ...DataIdentity) DataIdentity
 		if !slices.Contains(next.Earlier, id) {
 			next.Earlier = append(next.Earlier, id)
 		}
+	}
+	next.Origin = next.ID
+	if len(all) > 0 {
+		next.Origin = all[0].Origin
 	}
 	for _, old := range all {
 		next.Generation = max(next.Generation, old.Generation+1)

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +30,8 @@ type Volume struct {
 	Identified bool         `json:",omitempty"`
 	// Lost says why the home no longer has the data; "" if it has.
 	Lost string `json:",omitempty"`
+	// RepairedAt is when Lost was last cleared. Tasks that failed before then do not wait for their backoff.
+	RepairedAt time.Time `json:",omitzero"`
 	// Prunable is what the home has last reported; see VolumeFacts.
 	Prunable bool `json:",omitempty"`
 	// Unverified is set while this record may be out of date, such as after a restore of the cluster. No task
@@ -80,16 +81,16 @@ func (v *Volume) CopyOn(nodeID string) (VolumeCopy, bool) {
 const (
 	VolumeRemoved    = "it was removed from the engine"
 	VolumeRecreated  = "it was removed from the engine, and an empty volume of the same name was created"
+	VolumeUnmounted  = "the disk that was mounted on its directory is not mounted"
 	VolumeRolledBack = "the node has an older generation of the data, as after a rollback of its disk to a snapshot"
 )
 
 // VolumeGoneMarker is part of every message from VolumeMissing, also in release fffd74c.
 const VolumeGoneMarker = " is gone from its home "
 
-// VolumeMissing says that the home of a volume has lost its data, why, and what to do.
+// VolumeMissing says that the home of a volume has lost its data, and why.
 func VolumeMissing(name, node, why string) string {
-	return fmt.Sprintf("volume %s"+VolumeGoneMarker+"%s: %s. Put the data back, promote a volume replica with \"shoal volume failover --force %[1]s\", "+
-		"restore a backup with \"shoal volume restore --force %[1]s\", or use the directory as it is now: \"shoal volume update --force --home %[2]s %[1]s\"", name, node, why)
+	return "volume " + name + VolumeGoneMarker + node + ": " + why
 }
 
 // VolumeState says whether tasks can use a volume.

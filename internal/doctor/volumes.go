@@ -57,7 +57,7 @@ func (f *findings) prunableVolumes(names []string) {
 		names = append(names[:most], fmt.Sprintf("%d more", len(names)-most))
 	}
 	f.warn(CheckVolumes, "prune", `"docker volume prune" on the home node can delete `+strings.Join(names, ", ")+" while no task runs",
-		`do not prune named volumes on that node; "shoal volume move VOLUME" protects a volume for good`)
+		`do not prune named volumes on that node; moving a volume to a node that has no volume of that name protects it`)
 }
 
 func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {

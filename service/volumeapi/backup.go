@@ -212,7 +212,7 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 		return api.Started{}, refuse("volume %s is in use by container %s on node %s: stop it first", name, f.Others[0], survey.NodeName(to))
 	case !r.Force && f.HasData:
 		return api.Started{}, refuse(hasData, name, survey.NodeName(to))
-	case !r.Force && u.Created && u.Home != to:
+	case !r.Force && u.Created && u.Lost == "" && u.Home != to:
 		return api.Started{}, refuse(hasData, name, survey.NodeName(u.Home))
 	}
 	started := api.Started{ID: api.NewID(), Volumes: []string{name}, Node: survey.NodeName(to), Warnings: warnings}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
@@ -53,6 +54,9 @@ func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use
 func notFound(v *store.View, name string) error {
 	var all, meant []string
 	err := control.NotFound(api.KindVolume, name)
+	if isHostname(v, name) {
+		return fmt.Errorf("%w: that is a node; the name of the volume comes first", err)
+	}
 	svc, isService := v.Services.One(store.ByName, name)
 	for vol := range v.Volumes.All() {
 		if i := slices.IndexFunc(vol.Former, func(h api.FormerHome) bool { return h.Aside == name }); i >= 0 && name != "" {
@@ -192,11 +196,11 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 		if err := endSchedules(u, change); err != nil {
 			return nil, err
 		}
-		return volumes.Group{u}, relabel(u, change)
+		return volumes.Group{u}, relabel(u, change, c.Now())
 	})
 }
 
-func relabel(u *volumes.Use, change api.VolumeChange) error {
+func relabel(u *volumes.Use, change api.VolumeChange, now time.Time) error {
 	if len(change.AddLabels)+len(change.RemoveLabels) == 0 {
 		return nil
 	}
@@ -217,10 +221,8 @@ func relabel(u *volumes.Use, change api.VolumeChange) error {
 	if _, err := api.ReadVolumeSettings(labels); err != nil {
 		return control.Invalid("%v", err)
 	}
-	if labels[api.ShrinkLabel] != u.Labels[api.ShrinkLabel] && u.Lost != api.VolumeRolledBack && u.Lost != api.VolumeRecreated {
-		// The home learns this setting with the identity, and then says again whether the data is lost.
-		u.Edit().Identified = false
-		u.Lost = ""
+	if labels[api.ShrinkLabel] != u.Labels[api.ShrinkLabel] {
+		u.ApplyMayShrink(now)
 	}
 	u.Edit().Labels = labels
 	return nil
@@ -243,4 +245,13 @@ func Cancel(ctx context.Context, c *control.Control, name string) error {
 		g.Fail("it was canceled", c.Now())
 		return g, nil
 	})
+}
+
+func isHostname(v *store.View, name string) bool {
+	for n := range v.Nodes.All() {
+		if n.Description.Hostname == name {
+			return true
+		}
+	}
+	return false
 }

@@ -75,7 +75,7 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 	switch home, _ := v.Nodes.Get(u.Home); {
 	case to == "":
 		err = refuse("no node that is up has a complete copy of volume %s; \"shoal volume restore\" brings a backup back", strings.Join(g.Names(), " with "))
-	case g.CopiedAt(to).IsZero() || to == u.Home && len(u.Conflict) == 0:
+	case g.CopiedAt(to).IsZero() || to == u.Home && !g.MayUseReplicaAtHome():
 		err = refuse("node %s has no complete copy of volume %s", survey.NodeName(to), strings.Join(g.Names(), " with "))
 	case m.Force || u.Operation != nil || len(u.Conflict) > 0:
 	case survey.Up(u.Home):

@@ -177,7 +177,7 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 		wasHome := slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == to && h.Aside == "" })
 		switch {
 		case survey.LossAtHome(u, here) != "" && (here.Exists || here.Lost != ""):
-			return refuse("%s", api.VolumeMissing(u.Name, survey.NodeName(from), survey.LossAtHome(u, here)))
+			return refuse("%s", survey.DescribeLoss(u, survey.LossAtHome(u, here)))
 		case !here.Exists || !u.Created:
 			return refuse("node %s does not have volume %s, so there is nothing to move", survey.NodeName(from), u.Name)
 		case len(here.Others) > 0:

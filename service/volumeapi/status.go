@@ -77,22 +77,23 @@ func measured(ctx context.Context, c *control.Control, all []api.VolumeStatus) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	answers := c.Volumes.InspectVolumes(ctx, names, true, homes...)
+	survey := volumes.NewSurvey(c.View())
 	for i, s := range all {
 		n, answered := answers[s.NodeID]
-		vol, _ := c.View().Volumes.One(store.ByName, s.Name)
+		vol := survey.Volume(s.Name)
 		switch f := n.Volumes[s.Name]; {
-		case f.Bytes != nil:
+		case f.Bytes != nil && s.State != api.VolumeStateMissing:
 			all[i].Bytes = f.Bytes
 		case answered && !f.Exists && vol != nil && vol.Created && vol.Home == s.NodeID && s.State == stateReady:
-			markMissing(&all[i], cmp.Or(f.Lost, api.VolumeRemoved))
+			markMissing(&all[i], survey.DescribeLoss(vol, cmp.Or(f.Lost, api.VolumeRemoved)))
 		}
 	}
 }
 
 // markMissing changes a status to that of a volume whose home has lost the data.
-func markMissing(s *api.VolumeStatus, why string) {
+func markMissing(s *api.VolumeStatus, problem string) {
 	s.State = api.VolumeStateMissing
-	s.Problem = api.VolumeMissing(s.Name, s.Node, why)
+	s.Problem = problem
 	s.Bytes = nil
 }
 
@@ -115,7 +116,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		s.Bytes = &u.Bytes
 	}
 	for _, k := range u.Copies {
-		if !k.Unwanted && k.NodeID != u.Home {
+		if !k.Unwanted && (k.NodeID != u.Home || volumes.Group{u}.MayUseReplicaAtHome()) {
 			s.Copies = append(s.Copies, api.CopyStatus{Node: survey.NodeName(k.NodeID), At: k.At, Down: !survey.Up(k.NodeID), Shrunk: k.Shrunk, Warning: k.Warning, Problem: k.Problem})
 		}
 	}
@@ -143,7 +144,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	case !survey.Up(u.Home):
 		s.State, s.Problem = "down", survey.Away(u.Home)+"; "+survey.Remedy(volumes.GroupOf(u))
 	case u.Lost != "":
-		markMissing(&s, u.Lost)
+		markMissing(&s, survey.DescribeLoss(u, u.Lost))
 	}
 	return s
 }

@@ -164,7 +164,7 @@ func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, 
 	case force:
 	case found[to].HasData:
 		return refuse(hasData, to, entry.Node)
-	case u.Created && u.Home != entry.NodeID:
+	case u.Created && u.Lost == "" && u.Home != entry.NodeID:
 		return refuse(hasData, to, survey.NodeName(u.Home))
 	}
 	return nil

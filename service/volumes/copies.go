@@ -35,7 +35,7 @@ func (p *planner) copies(g Group) {
 		// A copy goes only when it is not needed: while the home is down, it may be the last.
 		for i, c := range u.Copies {
 			awaitsConfirmation := c.AwaitsConfirmation() && s.Copies > 1
-			spare := c.At.IsZero() || c.NodeID == u.Home || complete && homeHasData && !awaitsConfirmation
+			spare := c.At.IsZero() || c.NodeID == u.Home && u.Lost == "" || complete && homeHasData && !awaitsConfirmation
 			// Those of a former home come one by one, and are judged when all are there.
 			coming := slices.ContainsFunc(g, func(o *Use) bool { return o.isFormer(c.NodeID) }) && !c.At.IsZero() && s.Copies > 1
 			if !c.Unwanted && !slices.Contains(keep, c.NodeID) && spare && !coming {

@@ -56,6 +56,12 @@ func (p *planner) confirmFailover(g Group, to string) bool {
 	return confirmed
 }
 
+// MayUseReplicaAtHome reports whether a replica on the home itself may be better than the home's volumes. A
+// restored record may name a former home, whose data has become a replica since.
+func (g Group) MayUseReplicaAtHome() bool {
+	return slices.ContainsFunc(g, func(u *Use) bool { return u.Lost != "" || len(u.Conflict) > 0 })
+}
+
 // isFrozenAt reports whether the replicas on a node have refused the latest transfers. They may be days old.
 func (g Group) isFrozenAt(nodeID string) bool {
 	c, _ := g[0].CopyOn(nodeID)
@@ -73,40 +79,13 @@ func (s *Survey) stayingTask(g Group) *api.Task {
 	return nil
 }
 
-// Remedy says what becomes of volumes whose home is down, and what a user can do.
-func (s *Survey) Remedy(g Group) string {
-	u, to, settings := g[0], s.BestCopy(g), g.Settings()
-	since, _ := s.downSince(u.Home)
-	switch home := s.node(u.Home); {
-	case home != nil && home.HostUp:
-		return "its host answers, so start its daemon or engine"
-	case home == nil && to == "":
-		return fmt.Sprintf("if its host has joined again, \"shoal volume update --home NODE %s\" goes on with its data; otherwise restore a backup, or add --force to start anew", u.Name)
-	case to == "" && u.Backup != nil:
-		return fmt.Sprintf("if it is lost, \"shoal volume restore --force %s\" brings the last backup back", u.Name)
-	case to == "":
-		return fmt.Sprintf("there is no copy: if it is lost, \"shoal volume update --force --home NODE %s\" starts anew", u.Name)
-	}
-	text := fmt.Sprintf("\"shoal volume failover %s\" goes on with the copy of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), s.NodeName(to))
-	if t := s.stayingTask(g); t != nil {
-		return fmt.Sprintf("%s has the label %s and may still be serving, so there is no automatic failover; %s", s.taskName(t), api.StayLabel, text)
-	}
-	if g.isFrozenAt(to) {
-		return "replication stopped when the volume shrank, so there is no automatic failover; " + text
-	}
-	if !settings.Manual && len(g.Users()) > 0 && s.suitable(g)(s.node(to)) {
-		text += ", as the swarm does by itself at " + since.Add(settings.Failover).UTC().Format("15:04:05 MST")
-	}
-	return text
-}
-
 // BestCopy returns the node whose copies should take the place of a group's home: the newest among those
 // where its services may run, or else among all. It is "" if no node that is up has complete ones.
 func (s *Survey) BestCopy(g Group) (nodeID string) {
 	suitable, fits := s.suitable(g), false
 	for _, c := range g[0].Copies {
 		at := g.CopiedAt(c.NodeID)
-		if at.IsZero() || !s.Up(c.NodeID) || c.NodeID == g[0].Home {
+		if at.IsZero() || !s.Up(c.NodeID) || c.NodeID == g[0].Home && !g.MayUseReplicaAtHome() {
 			continue
 		}
 		n := s.node(c.NodeID)

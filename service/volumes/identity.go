@@ -51,6 +51,25 @@ func (g Group) retryRefusedTransfers() {
 	}
 }
 
+// setLost records why the home does not have the data; "" if it has.
+func (u *Use) setLost(why string, now time.Time) {
+	if why == u.Lost {
+		return
+	}
+	u.Edit().Lost = why
+	if why == "" {
+		u.RepairedAt = now.UTC()
+	}
+}
+
+// ApplyMayShrink has the home learn a changed api.ShrinkLabel. The home then says again whether the data is lost.
+func (u *Use) ApplyMayShrink(now time.Time) {
+	if u.Lost != api.VolumeRolledBack && u.Lost != api.VolumeRecreated { // only the leader knows of these
+		u.Edit().Identified = false
+		u.setLost("", now)
+	}
+}
+
 // setData starts a new generation of the volume's data.
 func (u *Use) setData(data api.DataIdentity) {
 	v := u.Edit()
@@ -68,7 +87,7 @@ func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
 	}
 	if lost || slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return c.Shrunk }) {
 		u.setData(u.Data.NextLine(now, home.Data))
-		u.Lost = ""
+		u.setLost("", now)
 	}
 }
 
@@ -198,7 +217,7 @@ func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 			"Promote the replica with %s, or start empty: \"shoal volume update --force --home NODE %s\"", places[0], commands[0], u.Name)
 	}
 	if len(rivals) == 1 {
-		return fmt.Sprintf("the node with its newest data does not answer, and %s. Start that node, promote the replica with %s, "+
+		return fmt.Sprintf("no node that is up has its newest data, but %s. Start the nodes that are down, promote the replica with %s, "+
 			"or use the data of another node: \"shoal volume update --force --home NODE %s\"", places[0], commands[0], u.Name)
 	}
 	return fmt.Sprintf("its data has diverged: %s. Choose with %s; the other data is kept", strings.Join(places, ", and "), strings.Join(commands, " or "))

@@ -180,9 +180,7 @@ func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
 	if !u.Identified && u.Lost == "" && f.Data.Line != u.Data.Line {
 		return // a user has accepted whatever the home has, and the home does not know that yet
 	}
-	if loss != u.Lost {
-		u.Edit().Lost = loss
-	}
+	u.setLost(loss, p.now)
 	if f.Exists && f.Prunable != u.Prunable {
 		u.Edit().Prunable = f.Prunable
 	}

@@ -129,7 +129,11 @@ func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
 	case api.JobKeepAsCopy:
 		if err = n.unused(name); err == nil && n.data(name) != nil {
 			n.trash(copyPrefix+name, name)
-			n.dirs[copyPrefix+name] = &dir{data: n.data(name), version: job.Version, identity: n.dirs[name].identity, at: job.Until}
+			identity := n.dirs[name].identity
+			if assigned := job.Volumes[0].Data; !n.older && assigned.Line == identity.Line {
+				identity = identity.Adopt(assigned)
+			}
+			n.dirs[copyPrefix+name] = &dir{data: n.data(name), version: job.Version, identity: identity, at: job.Until}
 		}
 		if err == nil {
 			delete(n.dirs, name)

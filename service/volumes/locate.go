@@ -74,7 +74,7 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 		u.setData(home.Data.Next(now))
 	case u.Created && (u.Home != at.Home || !at.Created || u.Lost != "" && !u.hasCopy() && home.Lost == "" && !home.HasData):
 		u.setData(u.Data.NextLine(now, home.Data))
-		u.Lost = ""
+		u.setLost("", now)
 	case u.Home != at.Home:
 		u.setData(u.Data.Next(now, home.Data))
 	}
@@ -105,7 +105,7 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 		u.setData(u.Data.NextLine(now, replaced...))
 	}
 	u.changeHome(nodeID, now, false)
-	u.decided()
+	u.decided(now)
 	v := u.Edit()
 	v.Problem, v.Created = "", chosen.Exists || chosen.Lost != ""
 	v.Fresh, v.Notice, v.Bytes = false, "", 0
@@ -117,10 +117,10 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 }
 
 // decided ends the doubts about a volume, because a user or a failover has said which data it has.
-func (u *Use) decided() {
+func (u *Use) decided(now time.Time) {
 	v := u.Edit()
 	v.State = api.VolumeReady
-	v.Lost = ""
+	u.setLost("", now)
 	v.Unverified = false
 	v.Conflict = nil
 }

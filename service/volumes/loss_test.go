@@ -43,7 +43,11 @@ func TestLostData(t *testing.T) {
 		"the disk is mounted again": func(w *world) {
 			_, mount := unmounted(w)
 			mount()
+			began := time.Now()
 			w.runs("db", "n1")
+			if took := time.Since(began); took > 15*time.Second {
+				w.t.Errorf("the service has waited %s for its backoff", took)
+			}
 			w.shows("data", "ready")
 			w.rest()
 		},

@@ -179,7 +179,7 @@ func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, n
 	if slices.ContainsFunc(identified(facts), func(f api.FoundData) bool { return f.Replica && f.Data.ID == v.Data.ID }) {
 		v.Identified = true // only a home that had this identity can have sent it
 	}
-	v.Lost = s.LossAtHome(u, home)
+	u.setLost(s.LossAtHome(u, home), now)
 	// Nodes that have not answered may have newer data. A new generation shows later that both were written.
 	switch {
 	case u.isRolledBack(home): // a new generation would hide that

@@ -106,6 +106,24 @@ func TestClusterRestore(t *testing.T) {
 			w.create("db", mounts("data"))
 			w.runs("db", "n1")
 		},
+		"after a move, and the new home is lost before its first transfer": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			saved := w.saveCluster()
+			w.must(w.move("data", "n2"))
+			w.runs("db", "n2")
+			w.copied("data", "n1")
+			w.lose("n2")
+			w.crash("n2")
+			w.restoreCluster(saved)
+			w.shows("data", api.VolumeStateConflict, "shoal volume failover data n1")
+			w.must(w.failOver("data", "", false))
+			w.runs("db", "n1")
+			w.reconnect("n2")
+			time.Sleep(time.Hour)
+			w.runs("db", "n1")
+			w.rest()
+		},
 		"after a failover": func(w *world) {
 			w.restoreCluster(w.failedOverAfterSave())
 			w.runs("db", "n2")

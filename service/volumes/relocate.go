@@ -38,8 +38,6 @@ func (p *planner) relocate(g Group) {
 		g.Fail(p.Away(op.To), p.now)
 	case op.Kind == api.OperationMove && !p.Up(op.From):
 		g.Fail(p.Away(op.From), p.now)
-	case op.Undelete != "" && op.Phase == api.PhaseCopying: // the data is on the node already
-		g.enter(api.PhaseStopping, p.now)
 	case op.Kind == api.OperationRestore && op.Phase == api.PhaseCopying:
 		p.download(g[0], op)
 	case op.Phase == api.PhaseCopying:
@@ -189,7 +187,7 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 	for _, u := range g {
 		v := u.Edit()
-		u.decided()
+		u.decided(p.now)
 		v.Prunable = false // until the new home says otherwise
 		v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return op.Undelete != "" && h.NodeID == op.To && h.Aside == op.Undelete })
 		if data := u.Operation.Data; data.IsUnset() { // a leader of release fffd74c has begun the operation
@@ -248,6 +246,9 @@ func (u *Use) end(text string, failed bool, now time.Time) {
 // Begin gives the volumes of a group an operation.
 func (g Group) Begin(op api.VolumeOperation, now time.Time) {
 	op.Phase, op.Since = api.PhaseCopying, now.UTC()
+	if op.Undelete != "" { // the data is on the node already
+		op.Phase = api.PhaseStopping
+	}
 	for _, u := range g {
 		u.Edit().Operation, u.Problem = &op, ""
 		if op.To != "" && op.Undelete == "" {

@@ -79,9 +79,12 @@ func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobRe
 // to be, unless the target has no room for it.
 func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	name := job.Volumes[0].Name
-	v, _, err := a.source(ctx, job.Volumes[0], true)
+	v, own, err := a.source(ctx, job.Volumes[0], true)
 	if err != nil {
 		return r, err
+	}
+	if job.Backup.IsDirectory() && isInside(job.Backup.Target.URL, v.Dir) {
+		return r, fmt.Errorf("the target %s is inside volume %s itself: choose a directory on another disk", job.Backup.Target.URL, name)
 	}
 	repository, store, err := a.open(ctx, job, name)
 	if err != nil {
@@ -92,6 +95,9 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 	options := backup.BackupOptions{
 		Busy: !job.Pause, SpoolDir: filepath.Dir(v.Dir), Limit: int64(job.Limit), Node: a.hostname(),
 		Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
+	}
+	if own.Data.Origin != "" {
+		options.Labels = map[string]string{backup.OriginLabel: own.Data.Origin}
 	}
 	if job.Pause {
 		options.Pause = a.pauser(job.Volumes, &read)

@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -68,10 +67,12 @@ func (e *Executor) expect(ctx context.Context, want api.TaskVolume, a *api.Assig
 		return false, err
 	case want.Arriving && missing:
 		return false, e.reserve(ctx, want.Name, a)
+	case want.Arriving && v.Prunable && v.left() && e.engine.RemoveVolume(ctx, want.Name) == nil:
+		return false, e.reserve(ctx, want.Name, a) // unlike the empty leftover, the new volume survives a prune
 	case want.Arriving:
 		return false, nil
 	case want.Expected && (missing || v.left()):
-		return false, errors.New(api.VolumeMissing(want.Name, node, api.VolumeRemoved))
+		return false, missingError(want.Name, node, api.VolumeRemoved)
 	case missing:
 		return true, nil
 	}
@@ -88,6 +89,11 @@ func (e *Executor) expect(ctx context.Context, want api.TaskVolume, a *api.Assig
 	return false, v.claim(want, node, "")
 }
 
+// missingError is the error of a task whose volume has lost its data. Only the leader knows which remedies apply.
+func missingError(name, node, why string) error {
+	return fmt.Errorf("%s; \"shoal volume ls\" says what you can do", api.VolumeMissing(name, node, why))
+}
+
 // claim returns an error if the volume has lost its data. Otherwise it records the task's identity for the
 // data, and that a container starts, unless containerID is empty.
 func (v local) claim(want api.TaskVolume, node, containerID string) error {
@@ -96,10 +102,10 @@ func (v local) claim(want api.TaskVolume, node, containerID string) error {
 	}
 	was, recorded := v.record()
 	if want.Identified && want.Data.Replaces(was.Data) {
-		return errors.New(api.VolumeMissing(v.name, node, api.VolumeRolledBack))
+		return missingError(v.name, node, api.VolumeRolledBack)
 	}
 	if !recorded && want.Identified && !v.hasData() {
-		return errors.New(api.VolumeMissing(v.name, node, api.VolumeRecreated))
+		return missingError(v.name, node, api.VolumeRecreated)
 	}
 	if !recorded && want.Data.IsUnset() {
 		return nil
@@ -118,7 +124,7 @@ func (v local) claim(want api.TaskVolume, node, containerID string) error {
 		}
 	})
 	if loss != "" {
-		return errors.New(api.VolumeMissing(v.name, node, loss))
+		return missingError(v.name, node, loss)
 	}
 	return nil
 }
@@ -165,13 +171,24 @@ func (e *Executor) exited(ctx context.Context, containerID string) {
 			continue
 		}
 		v := local{found, want.Name}
-		if r, _ := v.record(); slices.Contains(r.Containers, containerID) && !v.left() {
-			_, _ = v.editRecord(func(r *record) {
-				r.see(v.look())
-				r.exited(containerID)
-			})
+		r, _ := v.record()
+		if !slices.Contains(r.Containers, containerID) || v.left() {
+			continue
 		}
+		// The exits of others may have been missed, as when the node left the swarm.
+		ended := slices.DeleteFunc(r.Containers, func(id string) bool { return id != containerID && !e.hasExited(ctx, id) })
+		_, _ = v.editRecord(func(r *record) {
+			r.see(v.look())
+			for _, id := range ended {
+				r.exited(id)
+			}
+		})
 	}
+}
+
+func (e *Executor) hasExited(ctx context.Context, containerID string) bool {
+	c, err := e.Executor.Inspect(ctx, containerID)
+	return errdefs.IsNotFound(err) || err == nil && c.Phase == task.Exited
 }
 
 // volumesOf returns the volumes of a container. Of one that an earlier daemon created, only their names are known.

@@ -107,6 +107,11 @@ func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
 			h.exit()
 		}, "was emptied"},
 		"the volume is emptied while no task runs": {func(h *host) { h.exit(); h.removeFiles() }, "was emptied"},
+		"the exit of an earlier task was missed": {func(h *host) {
+			must(h.T, h.start())
+			h.exit()
+			h.removeFiles()
+		}, "was emptied"},
 		"that is allowed by a label": {func(h *host) {
 			h.exit()
 			h.removeFiles()

@@ -58,7 +58,7 @@ type sighting struct {
 func (r record) loss(now sighting) string {
 	switch {
 	case r.Directory.Mounted && !now.Mounted:
-		return "the disk that was mounted on its directory is not mounted"
+		return api.VolumeUnmounted
 	case now.hasData || !r.HadData:
 		return ""
 	case now.directory != r.Directory:

@@ -1,6 +1,8 @@
 package volume
 
 import (
+	"path/filepath"
+
 	"golang.org/x/sys/unix"
 
 	"shoal/internal/api"
@@ -24,4 +26,17 @@ func storageOf(targetDir, dataDir string) api.BackupStorage {
 		return api.StorageNetwork
 	}
 	return ""
+}
+
+// isInside reports whether a directory is another one or lies below it, whatever links lead there.
+func isInside(dir, other string) bool {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return false
+	}
+	if other, err = filepath.EvalSymlinks(other); err != nil {
+		return false
+	}
+	relative, err := filepath.Rel(other, dir)
+	return err == nil && filepath.IsLocal(relative)
 }

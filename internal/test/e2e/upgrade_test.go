@@ -318,16 +318,22 @@ func buildReleased(t *testing.T) string {
 	if path := os.Getenv("SHOAL_RELEASED_BIN"); path != "" {
 		return path
 	}
+	return buildCommit(t, released)
+}
+
+// buildCommit returns the path of a binary that is built from a commit in this repository's history.
+func buildCommit(t *testing.T, commit string) string {
+	t.Helper()
 	root := strings.TrimSpace(run(t, "", "go", "list", "-m", "-f", "{{.Dir}}"))
-	if err := exec.Command("git", "-C", root, "cat-file", "-e", released+"^{commit}").Run(); err != nil {
-		t.Skipf("the last release is not in this copy of the source: %s; clone the whole history", released)
+	if err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
+		t.Skipf("release %s is not in this copy of the source; clone the whole history", commit)
 	}
 	dir := t.TempDir()
 	source, archive, binary := filepath.Join(dir, "source"), filepath.Join(dir, "source.tar"), filepath.Join(dir, "released", "shoal")
 	if err := os.Mkdir(source, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	run(t, root, "git", "archive", "-o", archive, released)
+	run(t, root, "git", "archive", "-o", archive, commit)
 	run(t, source, "tar", "-xf", archive)
 	run(t, source, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-o", binary, ".")
 	return binary

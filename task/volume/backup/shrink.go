@@ -23,14 +23,28 @@ func isFarSmaller(s, earlier Snapshot) bool {
 	return size(s).IsFarSmallerThan(size(earlier))
 }
 
-// ShrinkError says that a snapshot is empty or far smaller than an earlier one, and that no person
-// has confirmed it.
+// OriginLabel is the label of a snapshot that tells apart volumes which had the same name.
+const OriginLabel = "origin"
+
+// isOfOtherVolume reports whether the volume was removed and created again between two snapshots. A new
+// database may be as large as the old one.
+func isOfOtherVolume(s, earlier Snapshot) bool {
+	now, before := s.Labels[OriginLabel], earlier.Labels[OriginLabel]
+	return now != "" && before != "" && now != before
+}
+
+// ShrinkError says that a snapshot is empty or far smaller than an earlier one, or is of another volume, and
+// that no person has confirmed it.
 type ShrinkError struct {
 	Small, Earlier Snapshot
 }
 
 // Error names both snapshots and their sizes.
 func (e *ShrinkError) Error() string {
+	if !isFarSmaller(e.Small, e.Earlier) {
+		return fmt.Sprintf("backup %s is of a new volume with the same name as the volume in backup %s of %s",
+			e.Small.ID, e.Earlier.ID, e.Earlier.Time.UTC().Format(time.DateTime+" MST"))
+	}
 	return fmt.Sprintf("backup %s (%s) is far smaller than backup %s of %s (%s)",
 		e.Small.ID, sizeOf(e.Small), e.Earlier.ID, e.Earlier.Time.UTC().Format(time.DateTime+" MST"), sizeOf(e.Earlier))
 }
@@ -58,7 +72,7 @@ func findShrinks(all []Snapshot, confirmed []string) (found []*ShrinkError) {
 		if s.Damaged {
 			continue
 		}
-		larger := slices.IndexFunc(measures, func(earlier Snapshot) bool { return isFarSmaller(s, earlier) })
+		larger := slices.IndexFunc(measures, func(earlier Snapshot) bool { return isFarSmaller(s, earlier) || isOfOtherVolume(s, earlier) })
 		if larger >= 0 {
 			found = append(found, &ShrinkError{Small: s, Earlier: measures[larger]})
 			continue

@@ -1,0 +1,65 @@
+package volumes
+
+import (
+	"fmt"
+	"strings"
+
+	"shoal/internal/api"
+	"shoal/internal/control"
+)
+
+// Remedy says what becomes of volumes whose home is down, and what a user can do.
+func (s *Survey) Remedy(g Group) string {
+	u, to, settings := g[0], s.BestCopy(g), g.Settings()
+	since, _ := s.downSince(u.Home)
+	switch home := s.node(u.Home); {
+	case home != nil && home.HostUp:
+		return "its host answers, so start its daemon or engine"
+	case home == nil && to == "":
+		return fmt.Sprintf("if its host joins again, shoal finds the data; otherwise restore a backup, or start empty with \"shoal volume update --force --home NODE %s\"", u.Name)
+	case to == "" && u.Backup != nil:
+		return fmt.Sprintf("if it is lost, \"shoal volume restore --force %s\" brings the last backup back", u.Name)
+	case to == "":
+		return fmt.Sprintf("there is no volume replica: if the node is lost, \"shoal volume update --force --home NODE %s\" starts empty", u.Name)
+	}
+	text := fmt.Sprintf("\"shoal volume failover %s\" promotes the volume replica of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), s.NodeName(to))
+	if t := s.stayingTask(g); t != nil {
+		return fmt.Sprintf("%s has the label %s and may still be serving, so there is no automatic failover; %s", s.taskName(t), api.StayLabel, text)
+	}
+	if g.isFrozenAt(to) {
+		return "replication stopped when the volume shrank, so there is no automatic failover; " + text
+	}
+	if !settings.Manual && len(g.Users()) > 0 && s.suitable(g)(s.node(to)) {
+		text += ", which happens automatically at " + since.Add(settings.Failover).UTC().Format("15:04:05 MST")
+	}
+	return text
+}
+
+// DescribeLoss says that the home of a volume has lost its data, and what a user can do.
+func (s *Survey) DescribeLoss(u *Use, why string) string {
+	g := GroupOf(u)
+	ways := []string{"Put the data back"}
+	if why == api.VolumeUnmounted {
+		ways[0] = "Mount the disk"
+	}
+	if why == api.VolumeRemoved && s.hasNodeDown() {
+		ways[0] = "Start the nodes that are down, in case the data has moved there"
+	}
+	if s.BestCopy(g) != "" {
+		ways = append(ways, fmt.Sprintf("promote a volume replica with \"shoal volume failover --force %s\"", u.Name))
+	}
+	if u.Backup != nil {
+		ways = append(ways, fmt.Sprintf("restore a backup with \"shoal volume restore --force %s\"", u.Name))
+	}
+	ways = append(ways, fmt.Sprintf("or continue without the lost data: \"shoal volume confirm %s\"", u.Name))
+	return api.VolumeMissing(u.Name, s.NodeName(u.Home), why) + ". " + strings.Join(ways, ", ")
+}
+
+func (s *Survey) hasNodeDown() bool {
+	for n := range s.view.Nodes.All() {
+		if _, down := s.downSince(n.ID); down && n.Status.Message != control.NodeLeft {
+			return true
+		}
+	}
+	return false
+}
