@@ -37,12 +37,15 @@ func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 		// The node's own troubles last. All else is the sender's, the leader's or the connection's.
 		var errno syscall.Errno
 		var path *fs.PathError
-		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.As(err, new(shrunkError))
+		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.As(err, new(shrunkError)) || errors.As(err, new(lastingError))
 		got = receipt{Error: fmt.Sprintf("the copy on %s: %v", a.hostname(), err), Repeat: !lasts}
 	}
 	endIndex()
 	_ = json.NewEncoder(w).Encode(got) // the sender notices if that is lost
 }
+
+// lastingError marks an error that repeating the transfer does not fix, such as an engine with a full disk.
+type lastingError struct{ error }
 
 func (a *Agent) hostname() string {
 	if s := a.State(); s != nil && s.Node != nil {
@@ -79,6 +82,9 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 		_, _ = control.SetReadDeadline(time.Now()), control.SetWriteDeadline(time.Now())
 	})()
 	to, err := a.replicaFor(ctx, o)
+	if err != nil && !errdefs.IsUnavailable(err) && ctx.Err() == nil {
+		return lastingError{err}
+	}
 	if err != nil {
 		return err
 	}

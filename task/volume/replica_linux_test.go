@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/containerd/errdefs"
 
 	"shoal/internal/api"
 )
@@ -127,7 +130,7 @@ func TestReplicaKeepsNewerData(t *testing.T) {
 	}
 	must(t, os.Remove(filepath.Join(p.from.dir, "a", recordFile)))
 	p.identify(older)
-	if err := p.send(); err == nil || !strings.Contains(err.Error(), "does not know yet") {
+	if err := p.send(); err == nil || errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "does not know yet") {
 		t.Errorf("a transfer of older data: %v", err)
 	}
 	if err := runOn(t, p.replica, api.VolumeJob{Kind: api.JobDropCopy}, p.volume); err == nil || !p.replicaHas("file") {
@@ -170,5 +173,14 @@ func TestReplicaNamesWhatItLeavesOut(t *testing.T) {
 	r, err := run(t, p.home, api.VolumeJob{Kind: api.JobSend, SkipUnsupported: true}, "a")
 	if err != nil || len(r.Warnings) != 1 || !p.replicaHas("file") {
 		t.Errorf("%q, %v", r.Warnings, err)
+	}
+}
+
+// TestRefusedOffer: the sender reports the receiver's reason, not that it got no index.
+func TestRefusedOffer(t *testing.T) {
+	p := newPair(t)
+	p.replica.Permit = func(context.Context, api.CopyPermission) error { return errors.New("not the home") }
+	if err := p.send(); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "not the home") {
+		t.Error(err)
 	}
 }

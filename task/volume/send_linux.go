@@ -132,7 +132,9 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	defer answer.Close()
 	<-offered
 	from := bufio.NewReader(answer)
-	index, out := httputil.NewChunkedReader(from), &counted{ctx: ctx, w: w, transfer: t}
+	index := bufio.NewReader(httputil.NewChunkedReader(from))
+	_, noIndex := index.Peek(1) // the receiver has refused the offer
+	out := &counted{ctx: ctx, w: w, transfer: t}
 	stats, sendErr := mirror.Send(ctx, out, index, v.Dir, t.options)
 	_ = w.Close()
 	// If both have failed, the receiver's reason is the first, unless it only passes on the sender's.
@@ -144,7 +146,7 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	switch {
 	case err != nil:
 		return stats, t.lost(err)
-	case sendErr != nil && !out.failed && (got.Error == "" || got.Repeat):
+	case sendErr != nil && !out.failed && (got.Error == "" || got.Repeat && noIndex == nil):
 		return stats, fmt.Errorf("read volume %s: %w", name, sendErr)
 	case got.Repeat:
 		return stats, errdefs.ErrUnavailable.WithMessage(got.Error)
