@@ -176,7 +176,12 @@ func (p *planner) heldByVolumes(t *task) bool {
 
 // volumeRepaired reports whether a volume of a task has got its data back since the task's predecessor failed.
 func (p *planner) volumeRepaired(t *task) bool {
-	return slices.ContainsFunc(p.pin(t).volumes, func(vol *api.Volume) bool { return vol.RepairedAt.After(t.CreatedAt) })
+	if t.CreatedAt.IsZero() { // this plan creates the task
+		return false
+	}
+	return slices.ContainsFunc(p.pin(t).volumes, func(vol *api.Volume) bool {
+		return vol.RepairedAt.After(t.CreatedAt) && vol.RepairedAt.Sub(p.now) <= clockSkew
+	})
 }
 
 // hasSlotVolumes reports whether each slot of the service has data of its own.

@@ -68,6 +68,8 @@ type VolumeJob struct {
 	Guarded bool `json:",omitempty"`
 	// SkipUnsupported lets a transfer leave out, with a warning, what it cannot copy. A move must not.
 	SkipUnsupported bool `json:",omitempty"`
+	// BeginsGeneration is set for JobKeepAsCopy if the volume's present generation began with this very data.
+	BeginsGeneration bool `json:",omitempty"`
 	// Until is part of the name of what the job sets aside; see AsideName.
 	Until time.Time `json:",omitzero"`
 	// Restored is set if what becomes the volume was restored, not copied.

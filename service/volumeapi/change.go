@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
@@ -196,11 +195,11 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 		if err := endSchedules(u, change); err != nil {
 			return nil, err
 		}
-		return volumes.Group{u}, relabel(u, change, c.Now())
+		return volumes.Group{u}, relabel(u, change)
 	})
 }
 
-func relabel(u *volumes.Use, change api.VolumeChange, now time.Time) error {
+func relabel(u *volumes.Use, change api.VolumeChange) error {
 	if len(change.AddLabels)+len(change.RemoveLabels) == 0 {
 		return nil
 	}
@@ -222,7 +221,7 @@ func relabel(u *volumes.Use, change api.VolumeChange, now time.Time) error {
 		return control.Invalid("%v", err)
 	}
 	if labels[api.ShrinkLabel] != u.Labels[api.ShrinkLabel] {
-		u.ApplyMayShrink(now)
+		volumes.Group{u}.RetryRefusedTransfers()
 	}
 	u.Edit().Labels = labels
 	return nil

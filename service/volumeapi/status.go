@@ -84,8 +84,8 @@ func measured(ctx context.Context, c *control.Control, all []api.VolumeStatus) {
 		switch f := n.Volumes[s.Name]; {
 		case f.Bytes != nil && s.State != api.VolumeStateMissing:
 			all[i].Bytes = f.Bytes
-		case answered && !f.Exists && vol != nil && vol.Created && vol.Home == s.NodeID && s.State == stateReady:
-			markMissing(&all[i], survey.DescribeLoss(vol, cmp.Or(f.Lost, api.VolumeRemoved)))
+		case answered && !f.Exists && vol != nil && vol.Home == s.NodeID && s.State == stateReady && survey.LossAtHome(vol, f) != "":
+			markMissing(&all[i], survey.DescribeLoss(vol, survey.LossAtHome(vol, f)))
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (w *write) first() *write {
 // loss returns why a volume no longer has the data that its node has recorded.
 func (d *dir) loss() string {
 	if d != nil && d.hadData && d.data == nil {
-		return "its directory was emptied"
+		return api.VolumeEmptied
 	}
 	return ""
 }

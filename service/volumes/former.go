@@ -51,7 +51,8 @@ func (u *Use) abandonArrival() {
 	if op == nil || op.Phase != api.PhaseArriving {
 		return
 	}
-	if !op.Data.IsUnset() { // if the data has arrived, it must not look newer than the volume's
+	// If the data has arrived, it must not look newer than the volume's, unless the old home has lost its data.
+	if !op.Data.IsUnset() && u.Lost == "" {
 		u.setData(u.Data.Next(op.Since, api.DataIdentity{ID: op.Data.ID, Generation: op.Data.Generation}))
 	}
 	*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}

@@ -29,19 +29,19 @@ func (p *planner) identify(u *Use, g Group) {
 		return
 	}
 	job := api.VolumeJob{Kind: api.JobIdentify, Volumes: Group{u}.jobVolumes()}
-	r, done := p.do(work{key: key(u.ID, "identify", u.Home, u.Data.ID, u.Labels[api.ShrinkLabel]), nodeID: u.Home, job: job, patience: shortPatience, again: identifyAgain})
+	r, done := p.do(work{key: key(u.ID, "identify", u.Home, u.Data.ID), nodeID: u.Home, job: job, patience: shortPatience, again: identifyAgain})
 	switch {
 	case !done || r.err != nil:
 	case r.Data.ID != u.Data.ID:
 		u.setData(r.Data.Next(p.now, u.Data))
 	default:
 		u.Edit().Identified = true
-		g.retryRefusedTransfers()
+		g.RetryRefusedTransfers()
 	}
 }
 
-// retryRefusedTransfers repeats the transfers that waited for a confirmation, because a user may have given it.
-func (g Group) retryRefusedTransfers() {
+// RetryRefusedTransfers repeats the transfers that waited for a confirmation, because a user may have given it.
+func (g Group) RetryRefusedTransfers() {
 	for _, u := range g {
 		for i, c := range u.Copies {
 			if c.AwaitsConfirmation() {
@@ -59,14 +59,6 @@ func (u *Use) setLost(why string, now time.Time) {
 	u.Edit().Lost = why
 	if why == "" {
 		u.RepairedAt = now.UTC()
-	}
-}
-
-// ApplyMayShrink has the home learn a changed api.ShrinkLabel. The home then says again whether the data is lost.
-func (u *Use) ApplyMayShrink(now time.Time) {
-	if u.Lost != api.VolumeRolledBack && u.Lost != api.VolumeRecreated { // only the leader knows of these
-		u.Edit().Identified = false
-		u.setLost("", now)
 	}
 }
 
@@ -99,6 +91,8 @@ func (s *Survey) identifies(nodeID string) bool {
 // LossAtHome returns why the home does not have the data that the volume had there; "" if it has.
 func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
 	switch {
+	case home.Lost == api.VolumeEmptied && u.Settings().MayShrink:
+		return "" // the home learns of the label with the next task, transfer or backup
 	case home.Lost != "":
 		return home.Lost
 	case !u.Created:

@@ -128,6 +128,10 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 		u.unverify(p.now)
 		return
 	}
+	// A failover that fails gives up its replica, which may be all that is left.
+	if c, _ := u.CopyOn(nodeID); c.Unwanted && u.Lost != "" && f.Replica != nil && f.Replica.Complete && !f.Replica.At.IsZero() {
+		*u.editCopy(nodeID) = api.VolumeCopy{NodeID: nodeID, At: f.Replica.At}
+	}
 	switch {
 	case nodeID == u.Home:
 		p.reconcileHome(u, f)

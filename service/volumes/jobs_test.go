@@ -130,8 +130,8 @@ func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
 		if err = n.unused(name); err == nil && n.data(name) != nil {
 			n.trash(copyPrefix+name, name)
 			identity := n.dirs[name].identity
-			if assigned := job.Volumes[0].Data; !n.older && assigned.Line == identity.Line {
-				identity = identity.Adopt(assigned)
+			if job.BeginsGeneration && !n.older {
+				identity = identity.Adopt(job.Volumes[0].Data)
 			}
 			n.dirs[copyPrefix+name] = &dir{data: n.data(name), version: job.Version, identity: identity, at: job.Until}
 		}

@@ -1,6 +1,7 @@
 package volumes_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +51,13 @@ func TestLostData(t *testing.T) {
 			}
 			w.shows("data", "ready")
 			w.rest()
+			// Later failures have their backoff again.
+			w.locked(func() { w.nodes["n1"].broken = true })
+			w.crash("n1")
+			time.Sleep(5 * time.Minute)
+			if slices.ContainsFunc(w.tasks("db"), func(t *api.Task) bool { return t.Failures > 20 }) {
+				w.t.Error("tasks are replaced without a pause")
+			}
 		},
 		"the replica is promoted": func(w *world) {
 			unmounted(w)
@@ -107,9 +115,24 @@ func TestLostData(t *testing.T) {
 			w.shows("data", api.VolumeStateMissing, api.VolumeRolledBack)
 			w.restoreCluster(w.saveCluster())
 			w.never("db")
+			w.failJobs(api.JobActivate, false)
+			w.must(w.failOver("data", "", true))
+			w.ends("data", true, "no space left")
+			w.failJobs("", false)
+			w.never("db") // a failover that fails does not make the older data good
 			w.must(w.failOver("data", "", true))
 			w.runs("db", "n2")
 			w.rest()
+		},
+		"a label does not accept a removed volume": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			w.crash("n1")
+			w.removeByHand("n1", "data")
+			w.shows("data", api.VolumeStateMissing)
+			w.must(w.relabel("data", "shoal.may-shrink=true"))
+			w.locked(func() { w.nodes["n1"].dir("data") })
+			w.never("db")
 		},
 		"an empty volume with a replica is deployed again": func(w *world) {
 			readOnly := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true }

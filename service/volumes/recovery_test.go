@@ -232,6 +232,17 @@ func TestClusterRestoreWithOlderNodes(t *testing.T) {
 			w.waits("db", "it has data on n1 and n2: choose with")
 			w.never("db")
 		},
+		"after a move to one of them": func(w *world) {
+			w.downgrade("n2")
+			w.withCopy(nil)
+			w.rest()
+			saved := w.saveCluster()
+			w.must(w.move("data", "n2"))
+			w.runs("db", "n2")
+			w.copied("data", "n1")
+			w.restoreCluster(saved)
+			w.runs("db", "n2")
+		},
 		"after their upgrade": func(w *world) {
 			downgraded(w)
 			w.withCopy(nil)

@@ -75,7 +75,9 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 		if c, has := u.CopyOn(h.NodeID); has && c.Unwanted {
 			break // what is left of that goes first
 		}
-		if r := p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobKeepAsCopy, Version: stamp(h.Until), Until: h.Until}, stamp(h.Until)); r != nil {
+		job := api.VolumeJob{Kind: api.JobKeepAsCopy, Version: stamp(h.Until), Until: h.Until}
+		job.BeginsGeneration = p.identifies(u.Home) && u.Data.Since.Equal(h.Until)
+		if r := p.chore(u, h.NodeID, job, stamp(h.Until)); r != nil {
 			c := u.editCopy(h.NodeID)
 			*c = api.VolumeCopy{NodeID: h.NodeID}
 			if _, whole := r.Bytes[u.Name]; whole {

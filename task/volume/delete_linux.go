@@ -52,9 +52,8 @@ func (a *Agent) adopt(ctx context.Context, own, to local, job api.VolumeJob) (*m
 	if err := a.clearReplica(ctx, to, v, "a volume replica that newer data has replaced"); err != nil {
 		return nil, err
 	}
-	// The data is that of the generation that the move began. A restored cluster learns from this that it has moved.
 	was, _ := own.record()
-	if v.Data.Line == was.Data.Line {
+	if job.BeginsGeneration { // a restored cluster learns from the replica that the volume has moved
 		was.Data = was.Data.Adopt(v.Data)
 	}
 	if _, err := to.editRecord(func(r *record) { *r = record{Data: was.Data, At: job.Until, HadData: true} }); err != nil {

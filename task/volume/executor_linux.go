@@ -67,8 +67,6 @@ func (e *Executor) expect(ctx context.Context, want api.TaskVolume, a *api.Assig
 		return false, err
 	case want.Arriving && missing:
 		return false, e.reserve(ctx, want.Name, a)
-	case want.Arriving && v.Prunable && v.left() && e.engine.RemoveVolume(ctx, want.Name) == nil:
-		return false, e.reserve(ctx, want.Name, a) // unlike the empty leftover, the new volume survives a prune
 	case want.Arriving:
 		return false, nil
 	case want.Expected && (missing || v.left()):

@@ -66,7 +66,7 @@ func (r record) loss(now sighting) string {
 	case r.MayShrink:
 		return ""
 	case r.Valued || r.Idle:
-		return "its directory was emptied (if that is normal for this volume, give it the label " + api.ShrinkLabel + "=true)"
+		return api.VolumeEmptied
 	}
 	return ""
 }
