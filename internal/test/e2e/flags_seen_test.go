@@ -203,6 +203,9 @@ func (s seen) comparableBox() any {
 	if policy, _ := host["RestartPolicy"].(map[string]any); policy["Name"] == "no" || policy["Name"] == "" {
 		delete(host, "RestartPolicy")
 	}
+	if mounts, ok := host["Mounts"].([]any); ok {
+		host["Mounts"] = withoutPruneGuard(mounts)
+	}
 	if s.attached() {
 		for _, ours := range []string{"Mounts", "NetworkMode", "Dns"} {
 			delete(host, ours)
@@ -218,6 +221,23 @@ func (s seen) comparableBox() any {
 		return v == nil
 	})
 	return map[string]any{"Config": config, "HostConfig": host}
+}
+
+// withoutPruneGuard returns mounts without the driver option with which shoal creates a volume that has a home.
+// docs/compatibility.md explains it.
+func withoutPruneGuard(mounts []any) []any {
+	guard := map[string]any{"Name": "local", "Options": map[string]any{"size": "0"}}
+	mounts = slices.Clone(mounts)
+	for i, m := range mounts {
+		mount := maps.Clone(m.(map[string]any))
+		if options, _ := mount["VolumeOptions"].(map[string]any); cmp.Equal(options["DriverConfig"], guard) {
+			options = maps.Clone(options)
+			options["DriverConfig"] = map[string]any{}
+			mount["VolumeOptions"] = options
+			mounts[i] = mount
+		}
+	}
+	return mounts
 }
 
 // same fails the test unless the service and its container are the same in all
