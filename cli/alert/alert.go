@@ -31,7 +31,14 @@ func Commands() []command.Spec {
 	}
 	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
-		{Name: "add", Args: "slack|discord|teams|matrix|ntfy|email|webhook|heartbeat URL", Usage: "Add a receiver of alerts, or an outside monitor that gets a heartbeat", Flags: add, Arity: command.Two, Run: runAdd},
+		{
+			Name:  "add",
+			Args:  "slack|discord|teams|matrix|ntfy|email|webhook|heartbeat URL",
+			Usage: "Add a receiver of alerts, or an outside monitor that gets a heartbeat",
+			Flags: add,
+			Arity: command.Two,
+			Run:   runAdd,
+		},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List receivers", Flags: list, Arity: command.None, Run: runList},
 		{Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to some receivers, or to all", Arity: command.AnyNumber, Run: runTest},
 		{Name: "rm", Aliases: []string{"remove"}, Args: "RECEIVER [RECEIVER...]", Usage: "Remove one or more receivers", Arity: command.AtLeastOne, Run: runRemove},
@@ -78,11 +85,28 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	t := format.Table{
-		Headers: map[string]string{"Name": "NAME", "Type": "TYPE", "Host": "HOST", "To": "TO", "Open": "OPEN ALERTS", "Sent": "LAST MESSAGE", "Error": "ERROR", "Every": "EVERY"},
+		Headers: map[string]string{
+			"Name":  "NAME",
+			"Type":  "TYPE",
+			"Host":  "HOST",
+			"To":    "TO",
+			"Open":  "OPEN ALERTS",
+			"Sent":  "LAST MESSAGE",
+			"Error": "ERROR",
+			"Every": "EVERY",
+		},
 		Default: "{{.Name}}\t{{.Type}}\t{{.Host}}\t{{.Open}}\t{{.Sent}}\t{{.Error}}",
 	}
 	for _, r := range all {
-		row := format.Row{"Name": r.Name, "Type": string(r.Type), "Host": r.Host, "To": strings.Join(r.To, ","), "Open": r.Open, "Sent": format.Ago(r.SentAt), "Error": r.Problem}
+		row := format.Row{
+			"Name":  r.Name,
+			"Type":  string(r.Type),
+			"Host":  r.Host,
+			"To":    strings.Join(r.To, ","),
+			"Open":  r.Open,
+			"Sent":  format.Ago(r.SentAt),
+			"Error": r.Problem,
+		}
 		row["Every"] = ""
 		if r.Every > 0 {
 			row["Every"] = r.Every.String()

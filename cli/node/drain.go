@@ -37,7 +37,8 @@ func beforeDrain(ctx context.Context, cli *command.CLI, in command.Input) (displ
 	// A caller may have the right to drain, but not to see tasks. With --wait, awaitDrain reports that.
 	tasks, _ := cli.Client.TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("node", node.ID))})
 	warnOfData(ctx, cli, tasks)
-	return progress.RunningReplicas(tasks), volume.BeforeDrain(ctx, cli, node.ID, node.Description.Hostname, in.Bool("move-volumes"), in.Bool("wait") && !in.Changed("move-volumes"))
+	offerMove := in.Bool("wait") && !in.Changed("move-volumes")
+	return progress.RunningReplicas(tasks), volume.BeforeDrain(ctx, cli, node.ID, node.Description.Hostname, in.Bool("move-volumes"), offerMove)
 }
 
 // warnOfData says which data of a node's tasks their replacements on other nodes will not have.

@@ -21,13 +21,41 @@ const exitIncomplete = 5
 
 func backupCommands() []command.Spec {
 	return []command.Spec{
-		{Name: "backup", Args: "VOLUME [TARGET]", Usage: "Save a volume to a directory, an SSH host or S3, now and by a schedule", Flags: backupFlags(), Arity: upToTwo, Run: runBackup},
+		{
+			Name:  "backup",
+			Args:  "VOLUME [TARGET]",
+			Usage: "Save a volume to a directory, an SSH host or S3, now and by a schedule",
+			Flags: backupFlags(),
+			Arity: upToTwo,
+			Run:   runBackup,
+		},
 		{Name: "backups", Args: "VOLUME [TARGET]", Usage: "List the backups of a volume", Flags: listFlags(), Arity: upToTwo, Run: runBackups},
 		{Name: "restore", Args: "VOLUME [TARGET]", Usage: "Make a backup the data of a volume", Flags: restoreFlags(), Arity: upToTwo, Run: runRestore},
 		// These are not subcommands of "backup", whose first argument is a volume that may have any name.
-		{Name: "backup-files", Args: "VOLUME TARGET [PATH...]", Usage: "List the files in a backup, without a cluster", Flags: filesFlags(), Arity: volumeTargetPaths, Run: runBackupFiles},
-		{Name: "backup-extract", Args: "VOLUME TARGET [PATH...]", Usage: "Extract files from a backup into a directory, without a cluster", Flags: extractFlags(), Arity: volumeTargetPaths, Run: runBackupExtract},
-		{Name: "backup-rm", Args: "VOLUME [TARGET]", Usage: "Remove backups of a volume, and free their space", Flags: removeBackupFlags(), Arity: upToTwo, Run: runBackupRemove},
+		{
+			Name:  "backup-files",
+			Args:  "VOLUME TARGET [PATH...]",
+			Usage: "List the files in a backup, without a cluster",
+			Flags: filesFlags(),
+			Arity: volumeTargetPaths,
+			Run:   runBackupFiles,
+		},
+		{
+			Name:  "backup-extract",
+			Args:  "VOLUME TARGET [PATH...]",
+			Usage: "Extract files from a backup into a directory, without a cluster",
+			Flags: extractFlags(),
+			Arity: volumeTargetPaths,
+			Run:   runBackupExtract,
+		},
+		{
+			Name:  "backup-rm",
+			Args:  "VOLUME [TARGET]",
+			Usage: "Remove backups of a volume, and free their space",
+			Flags: removeBackupFlags(),
+			Arity: upToTwo,
+			Run:   runBackupRemove,
+		},
 	}
 }
 
@@ -155,7 +183,8 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	r.ConfirmPrune = in.Bool("confirm-prune")
 	if every > 0 && r.Target.URL != "" {
 		if only := scheduleOfOlderLeader(ctx, cli, name); only != "" && !api.SameBackupURL(only, r.Target.URL) {
-			return fmt.Errorf(`volume %s already has a schedule to %s, and the leader runs an older version of shoal, which keeps only one: upgrade the managers first, or end that schedule with "shoal volume backup --every 0 %[1]s"`, name, only)
+			return fmt.Errorf(`volume %s already has a schedule to %s, and the leader runs an older version of shoal, which keeps only one: `+
+				`upgrade the managers first, or end that schedule with "shoal volume backup --every 0 %[1]s"`, name, only)
 		}
 	}
 	return startWithPassphrase(ctx, cli, pathOf(name)+"/backup", r, in.Bool("detach"))

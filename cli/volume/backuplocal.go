@@ -160,7 +160,16 @@ func fileTable(files []tree.File) format.Table {
 		tree.BlockDevice: "device",
 	}
 	t := format.Table{
-		Headers: map[string]string{"Type": "TYPE", "Mode": "MODE", "Owner": "OWNER", "Size": "SIZE", "Bytes": "BYTES", "Modified": "MODIFIED", "Path": "PATH", "Target": "TARGET"},
+		Headers: map[string]string{
+			"Type":     "TYPE",
+			"Mode":     "MODE",
+			"Owner":    "OWNER",
+			"Size":     "SIZE",
+			"Bytes":    "BYTES",
+			"Modified": "MODIFIED",
+			"Path":     "PATH",
+			"Target":   "TARGET",
+		},
 		Default: "{{.Type}}\t{{.Mode}}\t{{.Owner}}\t{{.Size}}\t{{.Modified}}\t{{.Path}}",
 	}
 	entries := make(map[string]*tree.Entry, len(files))

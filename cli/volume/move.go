@@ -10,7 +10,11 @@ import (
 
 func moveCommand() command.Spec {
 	return command.Spec{
-		Name: "move", Args: "VOLUME [[VOLUME...] NODE]", Usage: "Move volumes to another node, with the services that mount them", Arity: command.AtLeastOne, Run: runMove,
+		Name:  "move",
+		Args:  "VOLUME [[VOLUME...] NODE]",
+		Usage: "Move volumes to another node, with the services that mount them",
+		Arity: command.AtLeastOne,
+		Run:   runMove,
 		Flags: flags.Set{
 			flags.Bool("all", "a", "Also move the other volumes and services that are tied to it"),
 			flags.Bool("force", "f", "Move even if the data in an image's VOLUME below the mount point is lost"),

@@ -50,11 +50,27 @@ func listTrash(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	t := format.Table{
-		Headers: map[string]string{"Name": "NAME", "Volume": "VOLUME", "Node": "NODE", "Size": "SIZE", "Deleted": "DELETED", "Expires": "EXPIRES", "Reason": "REASON"},
+		Headers: map[string]string{
+			"Name":    "NAME",
+			"Volume":  "VOLUME",
+			"Node":    "NODE",
+			"Size":    "SIZE",
+			"Deleted": "DELETED",
+			"Expires": "EXPIRES",
+			"Reason":  "REASON",
+		},
 		Default: "{{.Name}}\t{{.Volume}}\t{{.Node}}\t{{.Size}}\t{{.Expires}}\t{{.Reason}}",
 	}
 	for _, e := range all {
-		row := format.Row{"Name": e.Name, "Volume": e.Volume, "Node": e.Node, "Size": "", "Deleted": utcIfKnown(e.DeletedAt), "Expires": utcIfKnown(e.ExpiresAt), "Reason": e.Reason}
+		row := format.Row{
+			"Name":    e.Name,
+			"Volume":  e.Volume,
+			"Node":    e.Node,
+			"Size":    "",
+			"Deleted": utcIfKnown(e.DeletedAt),
+			"Expires": utcIfKnown(e.ExpiresAt),
+			"Reason":  e.Reason,
+		}
 		if e.Bytes != nil {
 			row["Size"] = size(*e.Bytes)
 		}

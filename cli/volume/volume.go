@@ -36,7 +36,7 @@ func Commands() []command.Spec {
 		moveCommand(),
 		{
 			Name: "failover", Args: "VOLUME [NODE]", Usage: "Promote a volume replica after the volume's node has failed", Arity: upToTwo, Run: runFailover,
-			Flags: flags.Set{flags.Bool("force", "f", "Go back to the data of the copy although the home is not lost"), detachFlag()},
+			Flags: flags.Set{flags.Bool("force", "f", "Promote the volume replica although the home node is not lost"), detachFlag()},
 		},
 		{
 			Name: "update", Args: "VOLUME", Usage: "Change the settings of a volume, or say which node has its data", Arity: command.One, Flagged: true, Run: runUpdate,
@@ -47,14 +47,25 @@ func Commands() []command.Spec {
 				flags.List("label-rm", "", "Remove a label"),
 			},
 		},
-		{Name: "confirm", Args: "VOLUME [VOLUME...]", Usage: "Accept that a volume is now empty or far smaller than before", Arity: command.AtLeastOne, Run: runConfirm},
+		{
+			Name:  "confirm",
+			Args:  "VOLUME [VOLUME...]",
+			Usage: "Accept that a volume is now empty or far smaller than before",
+			Arity: command.AtLeastOne,
+			Run:   runConfirm,
+		},
 		undeleteCommand(),
 		{Name: "cancel", Args: "VOLUME [VOLUME...]", Usage: "End the move, backup or restore of one or more volumes", Arity: command.AtLeastOne, Run: runCancel},
 		{
-			Name: "rm", Aliases: []string{"remove"}, Args: "VOLUME [VOLUME...]", Usage: "Delete volumes that no service mounts, with their volume replicas, or data in the trash", Arity: command.AtLeastOne, Run: runRemove,
+			Name:    "rm",
+			Aliases: []string{"remove"},
+			Args:    "VOLUME [VOLUME...]",
+			Usage:   "Delete volumes that no service mounts, with their volume replicas, or data in the trash",
+			Arity:   command.AtLeastOne,
+			Run:     runRemove,
 			Flags: flags.Set{
 				flags.Bool("force", "f", "Leave behind what nodes have that cannot delete it now"),
-				flags.Bool("keep-data", "", "Delete only the copies: its home keeps the data, as a volume of that node"),
+				flags.Bool("keep-data", "", "Remove only the volume replicas; the home node keeps the data as an ordinary volume"),
 			},
 		},
 	}, backupCommands()...)

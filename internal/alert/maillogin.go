@@ -27,7 +27,8 @@ func logIn(c *smtp.Client, user, password string, local bool) error {
 	turnedOff := strings.Contains(err.Error(), "5.7.139 ") || strings.Contains(err.Error(), "5.7.30 ")
 	onlyOAuth := strings.Contains(mechanisms, "XOAUTH2") && !plain && !strings.Contains(mechanisms, "LOGIN")
 	if turnedOff || onlyOAuth {
-		return fmt.Errorf("log in as %s: %w; if the server no longer accepts passwords, send through an SMTP relay: see \"Microsoft 365\" in docs/monitoring.md", user, err)
+		return fmt.Errorf("log in as %s: %w; if the server no longer accepts passwords, "+
+			"send through an SMTP relay: see \"Microsoft 365\" in docs/monitoring.md", user, err)
 	}
 	return fmt.Errorf("log in as %s: %w", user, err)
 }

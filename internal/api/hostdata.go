@@ -63,6 +63,18 @@ func MayHoldData(hostPath string) bool {
 	if !path.IsAbs(hostPath) || hostPath == "/" || path.Ext(hostPath) == ".sock" || path.Ext(hostPath) == ".socket" {
 		return false
 	}
-	system := []string{"/proc", "/sys", "/run", "/var/run", "/tmp", "/lib/modules", "/etc/localtime", "/etc/timezone", "/etc/hosts", "/etc/hostname", "/etc/machine-id"}
+	system := []string{
+		"/proc",
+		"/sys",
+		"/run",
+		"/var/run",
+		"/tmp",
+		"/lib/modules",
+		"/etc/localtime",
+		"/etc/timezone",
+		"/etc/hosts",
+		"/etc/hostname",
+		"/etc/machine-id",
+	}
 	return !slices.ContainsFunc(system, func(dir string) bool { return strings.HasPrefix(hostPath+"/", dir+"/") })
 }

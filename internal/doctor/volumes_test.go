@@ -84,3 +84,15 @@ func TestManyVolumesWithoutBackups(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+func TestPrunableVolumes(t *testing.T) {
+	backup := &api.BackupStatus{At: now}
+	var f findings
+	f.volumes([]api.VolumeStatus{
+		{Name: "guarded", Node: "n1", Backup: backup},
+		{Name: "older", Node: "n1", Backup: backup, Prunable: true},
+	}, now)
+	if len(f) == 0 || f[0].Level == OK || !strings.Contains(f[0].Text, "can delete older while no task runs") {
+		t.Errorf("%+v", f)
+	}
+}

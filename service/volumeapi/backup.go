@@ -105,7 +105,13 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 			started.Warnings = append(started.Warnings, plan.Target.ScheduleWarnings()...)
 		}
 		started.Warnings = append(started.Warnings, unprotectedWarnings(u)...)
-		volumes.Group{u}.Begin(api.VolumeOperation{ID: started.ID, Kind: api.OperationBackup, Backup: plan, TakeOver: r.TakeOver, ConfirmPrune: r.ConfirmPrune}, c.Now())
+		volumes.Group{u}.Begin(api.VolumeOperation{
+			ID:           started.ID,
+			Kind:         api.OperationBackup,
+			Backup:       plan,
+			TakeOver:     r.TakeOver,
+			ConfirmPrune: r.ConfirmPrune,
+		}, c.Now())
 		return volumes.Group{u}, nil
 	})
 	return started, err

@@ -59,7 +59,15 @@ type listing struct {
 }
 
 // listOnNodes has the node first, and each other location that is up, list the backups of a volume.
-func listOnNodes(ctx context.Context, c *control.Control, survey *volumes.Survey, name string, plan *api.BackupPlan, first string, others []api.BackupLocation) []listing {
+func listOnNodes(
+	ctx context.Context,
+	c *control.Control,
+	survey *volumes.Survey,
+	name string,
+	plan *api.BackupPlan,
+	first string,
+	others []api.BackupLocation,
+) []listing {
 	all := []listing{{nodeID: first}}
 	for _, l := range others {
 		if l.NodeID != first && survey.Up(l.NodeID) {
@@ -167,7 +175,15 @@ func notListed(survey *volumes.Survey, all []listing, locations []api.BackupLoca
 
 // restoreNode returns the node that restores a backup into the volume u. That is the preferred node, unless only
 // another one has the backup. The warnings name newer backups that are not used.
-func restoreNode(ctx context.Context, c *control.Control, survey *volumes.Survey, u *volumes.Use, plan *api.BackupPlan, r api.BackupRequest, preferred string) (nodeID string, warnings []string, _ error) {
+func restoreNode(
+	ctx context.Context,
+	c *control.Control,
+	survey *volumes.Survey,
+	u *volumes.Use,
+	plan *api.BackupPlan,
+	r api.BackupRequest,
+	preferred string,
+) (nodeID string, warnings []string, _ error) {
 	source := cmp.Or(r.Source, u.Name)
 	locations := locationsOf(survey.Volume(source), plan)
 	if !slices.ContainsFunc(locations, func(l api.BackupLocation) bool { return l.NodeID != preferred }) {

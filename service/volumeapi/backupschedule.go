@@ -42,7 +42,8 @@ func checkSchedule(v *store.View, u *volumes.Use, plan *api.BackupPlan) (warning
 	}
 	end := fmt.Sprintf(`"shoal volume backup --every 0 %s %s"`, u.Name, others[0])
 	if n := control.ManagerWithout(v, api.FeatureDataSafety); n != nil {
-		return nil, refuse("volume %s already has a schedule to %s, and manager %s runs an older version of shoal, which keeps only one: upgrade it first, or end that schedule with %s",
+		return nil, refuse("volume %s already has a schedule to %s, and manager %s runs an older version of shoal, which keeps only one: "+
+			"upgrade it first, or end that schedule with %s",
 			u.Name, others[0], control.NodeName(v, n.ID), end)
 	}
 	if len(others) >= maxSchedules {

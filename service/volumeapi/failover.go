@@ -12,7 +12,7 @@ import (
 	"shoal/service/volumes"
 )
 
-// FailOver makes the copies on another node the volumes. What was written since they were made stays on
+// FailOver promotes the volume replicas on another node. What was written since they were made stays on
 // the old home, unused.
 func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (started api.Started, err error) {
 	if len(m.Names) != 1 {
@@ -79,9 +79,11 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 		err = refuse("node %s has no complete copy of volume %s", survey.NodeName(to), strings.Join(g.Names(), " with "))
 	case m.Force || u.Operation != nil || len(u.Conflict) > 0:
 	case survey.Up(u.Home):
-		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; if the data there is gone or damaged, --force goes back to that of its copy", survey.NodeName(u.Home), u.Name)
+		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; "+
+			"if the data there is gone or damaged, --force promotes the volume replica", survey.NodeName(u.Home), u.Name)
 	case home != nil && home.HostUp:
-		err = refuse("the host of node %s answers, so nothing is lost: start its daemon; with --force, the service goes back to the data of its copy", survey.NodeName(u.Home))
+		err = refuse("the host of node %s answers, so nothing is lost: start its daemon; "+
+			"with --force, the service goes back to the data of the volume replica", survey.NodeName(u.Home))
 	}
 	return g, to, err
 }
@@ -93,7 +95,8 @@ func hasReplicas(v *store.View, answers api.VolumeAnswers, g volumes.Group, node
 	}
 	for _, u := range g {
 		if r := answers[nodeID].Volumes[u.Name].Replica; r == nil || !r.Complete {
-			return refuse("the replica of volume %s on node %s was removed or damaged: name another node, or use \"shoal volume restore\"", u.Name, control.NodeName(v, nodeID))
+			return refuse("the replica of volume %s on node %s was removed or damaged: "+
+				"name another node, or use \"shoal volume restore\"", u.Name, control.NodeName(v, nodeID))
 		}
 	}
 	return nil

@@ -153,7 +153,8 @@ func refuseOtherTasks(v *store.View, survey *volumes.Survey, g volumes.Group, no
 					continue
 				}
 				why := cmp.Or(m.Homeless, "its mount has the label "+api.HomeLabel+"=false")
-				return refuse("volume %s is in use by service %s on node %s, which does not follow the volume because %s: run \"shoal service stop %[2]s\" first, and start it again afterwards",
+				return refuse("volume %s is in use by service %s on node %s, which does not follow the volume because %s: "+
+					"run \"shoal service stop %[2]s\" first, and start it again afterwards",
 					m.Name, r.Spec.Name, survey.NodeName(nodeID), why)
 			}
 		}

@@ -117,7 +117,14 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	}
 	for _, k := range u.Copies {
 		if !k.Unwanted && (k.NodeID != u.Home || volumes.Group{u}.MayUseReplicaAtHome()) {
-			s.Copies = append(s.Copies, api.CopyStatus{Node: survey.NodeName(k.NodeID), At: k.At, Down: !survey.Up(k.NodeID), Shrunk: k.Shrunk, Warning: k.Warning, Problem: k.Problem})
+			s.Copies = append(s.Copies, api.CopyStatus{
+				Node:    survey.NodeName(k.NodeID),
+				At:      k.At,
+				Down:    !survey.Up(k.NodeID),
+				Shrunk:  k.Shrunk,
+				Warning: k.Warning,
+				Problem: k.Problem,
+			})
 		}
 	}
 	for _, h := range u.Former {

@@ -111,7 +111,8 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 			started.Warnings = append(started.Warnings, fmt.Sprintf("on node %s, %s; \"shoal volume move\" moves the data on", entry.Node, why))
 		}
 		if len(volumes.GroupOf(u)) > 1 && entry.NodeID != u.Home {
-			started.Warnings = append(started.Warnings, "other volumes of the same service are on node "+survey.NodeName(u.Home)+", and the service waits until all are on one node")
+			started.Warnings = append(started.Warnings, fmt.Sprintf(
+				"other volumes of the same service are on node %s, and the service waits until all are on one node", survey.NodeName(u.Home)))
 		}
 		if u.Operation != nil {
 			g.Fail("an undelete took its place", c.Now().UTC())

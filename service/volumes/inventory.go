@@ -81,9 +81,10 @@ func (p *planner) check(u *Use) {
 	}
 	for _, found := range p.inventories.aside[u.Name] {
 		// A former home that is just setting its data aside counts as listed.
-		if slices.ContainsFunc(u.Former, func(h api.FormerHome) bool {
+		isListed := func(h api.FormerHome) bool {
 			return h.NodeID == found.NodeID && (h.Aside == "" || h.Aside == found.Aside)
-		}) {
+		}
+		if slices.ContainsFunc(u.Former, isListed) {
 			continue
 		}
 		if facts, _ := p.ask(found.NodeID, found.Aside, checkAgain, "check", u.versionKey()); facts[found.NodeID].Exists {

@@ -116,7 +116,7 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 	v.State = api.VolumeReady // its services are no reason to look for it again
 }
 
-// decided ends the doubts about a volume, because a user or a failover has said which data it has.
+// decided ends the verification and any conflict of a volume, because a user or a failover has said which data it has.
 func (u *Use) decided(now time.Time) {
 	v := u.Edit()
 	v.State = api.VolumeReady

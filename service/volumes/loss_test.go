@@ -124,6 +124,15 @@ func TestLostData(t *testing.T) {
 			w.runs("db", "n2")
 			w.rest()
 		},
+		"a label accepts an emptied volume": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.change("db", replicas(0))
+			time.Sleep(time.Minute)
+			w.empty("n1", "data")
+			w.shows("data", api.VolumeStateMissing, api.ShrinkLabel)
+			w.must(w.relabel("data", "shoal.may-shrink=true"))
+			w.shows("data", "ready")
+		},
 		"a label does not accept a removed volume": func(w *world) {
 			w.withCopy(nil)
 			w.rest()

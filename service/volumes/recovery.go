@@ -114,7 +114,7 @@ func (s *Survey) verify(u *Use, facts map[string]api.VolumeFacts) location {
 	return s.verifyWithoutIdentity(u, facts)
 }
 
-// assumedAtHome returns the data that the record places on the home, if the home cannot speak for itself.
+// assumedAtHome returns the data that the record places on the home, if the home has reported no identity.
 func (s *Survey) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found []api.FoundData) (api.FoundData, bool) {
 	home, answered := facts[u.Home]
 	assumed := api.FoundData{NodeID: u.Home, Data: u.Data}
@@ -158,7 +158,7 @@ func (s *Survey) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts)
 	return s.undecided(u, "it has data on "+s.nodeList(others))
 }
 
-// resume lets a volume go on with the data that its verification has found.
+// resume lets a volume continue with the data that its verification has found.
 func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, now time.Time) {
 	v := u.Edit()
 	v.State = api.VolumeReady
@@ -205,8 +205,4 @@ func (s *Survey) learnReplicas(u *Use, facts map[string]api.VolumeFacts) {
 			*u.editCopy(id) = api.VolumeCopy{NodeID: id, At: r.At}
 		}
 	}
-}
-
-func (u *Use) inConflict(data api.DataIdentity) bool {
-	return slices.ContainsFunc(u.Conflict, func(f api.FoundData) bool { return f.Data.ID == data.ID })
 }

@@ -16,7 +16,8 @@ func (s *Survey) Remedy(g Group) string {
 	case home != nil && home.HostUp:
 		return "its host answers, so start its daemon or engine"
 	case home == nil && to == "":
-		return fmt.Sprintf("if its host joins again, shoal finds the data; otherwise restore a backup, or start empty with \"shoal volume update --force --home NODE %s\"", u.Name)
+		return fmt.Sprintf("if its host joins again, shoal finds the data; "+
+			"otherwise restore a backup, or start empty with \"shoal volume update --force --home NODE %s\"", u.Name)
 	case to == "" && u.Backup != nil:
 		return fmt.Sprintf("if it is lost, \"shoal volume restore --force %s\" brings the last backup back", u.Name)
 	case to == "":

@@ -71,7 +71,8 @@ func (e *s3Error) Error() string {
 	case "SecondLevelDomainForbidden", "PathStyleDomainForbidden", "VirtualHostDomainRequired", "InvalidPathAccess":
 		return "the server requires the bucket in the host name (" + e.Code + "): add --s3-addressing virtual"
 	case "ObjectLockedByBucketPolicy", "RetentionPolicyNotMet", "FileImmutable":
-		return "a retention rule of the bucket forbids this (" + e.Code + "): shoal must be able to delete its lock files and old backups; use Object Lock with versioning instead"
+		return "a retention rule of the bucket forbids this (" + e.Code + "): " +
+			"shoal must be able to delete its lock files and old backups; use Object Lock with versioning instead"
 	case "InvalidObjectState":
 		return "the object is in an archive storage class: restore it at the provider, and remove the lifecycle rule that archives backups"
 	}

@@ -1,0 +1,106 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"shoal/internal/api"
+)
+
+// identified returns the data with an identity that nodes have reported, by node.
+func identified(facts map[string]api.VolumeFacts) (found []api.FoundData) {
+	for _, id := range slices.Sorted(maps.Keys(facts)) {
+		f := facts[id]
+		if !f.Data.IsUnset() {
+			found = append(found, api.FoundData{NodeID: id, Data: f.Data})
+		}
+		if r := f.Replica; r != nil && r.Complete && !r.Data.IsUnset() {
+			found = append(found, api.FoundData{NodeID: id, Data: r.Data, Replica: true})
+		}
+	}
+	return found
+}
+
+// knownData returns the generations that a decision about the volume replaces: those that nodes report, and
+// those of a conflict.
+func (u *Use) knownData(facts map[string]api.VolumeFacts) (known []api.DataIdentity) {
+	for _, found := range identified(facts) {
+		if u.Data.Related(found.Data) {
+			known = append(known, found.Data)
+		}
+	}
+	for _, found := range u.Conflict {
+		known = append(known, found.Data)
+	}
+	return known
+}
+
+// newest returns the data that no other data has replaced, with volumes before replicas. If it has more than
+// one identity, the data has diverged.
+func (u *Use) newest(found []api.FoundData) []api.FoundData {
+	newest := slices.DeleteFunc(slices.Clone(found), func(f api.FoundData) bool {
+		// The home may not have stored the record's identity yet.
+		byRecord := u.Data.Replaces(f.Data) && (f.Replica || f.NodeID != u.Home)
+		return byRecord || slices.ContainsFunc(found, func(other api.FoundData) bool { return other.Data.Replaces(f.Data) })
+	})
+	rank := func(f api.FoundData) int {
+		switch {
+		case f.Replica:
+			return 2
+		case f.NodeID != u.Home:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(newest, func(a, b api.FoundData) int { return cmp.Compare(rank(a), rank(b)) })
+	return newest
+}
+
+// choose returns the location of the newest data, or the conflict that a user has to resolve. newest is not empty.
+func (s *Survey) choose(u *Use, newest []api.FoundData) location {
+	// One entry stands for each generation. Only volumes on several nodes, none of them the home, need more.
+	var rivals []api.FoundData
+	for _, f := range newest {
+		sameAs := func(r api.FoundData) bool { return r.Data.ID == f.Data.ID && (f.Replica || r.NodeID == u.Home) }
+		if !slices.ContainsFunc(rivals, sameAs) {
+			rivals = append(rivals, f)
+		}
+	}
+	if first := rivals[0]; len(rivals) == 1 && !first.Replica {
+		return location{Home: first.NodeID, Created: true, Data: first.Data}
+	}
+	return location{Problem: s.describeConflict(u, rivals), Conflict: rivals}
+}
+
+// describeConflict names the data that a user has to choose from, and the commands that choose.
+func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
+	var places, commands []string
+	for _, r := range rivals {
+		node := s.NodeName(r.NodeID)
+		place := fmt.Sprintf("generation %d (since %s)", r.Data.Generation, r.Data.Since.UTC().Format(timeFormat))
+		command := fmt.Sprintf("\"shoal volume update --home %s %s\"", node, u.Name)
+		if r.Replica {
+			place = "a volume replica of " + place
+			command = fmt.Sprintf("\"shoal volume failover %s %s\"", u.Name, node)
+		}
+		places = append(places, "node "+node+" has "+place)
+		commands = append(commands, command)
+	}
+	if len(rivals) == 1 && u.Home == "" {
+		return fmt.Sprintf("no node that is up has the volume, but %s. It may be left from an earlier volume of this name. "+
+			"Promote the replica with %s, or start empty: \"shoal volume update --force --home NODE %s\"", places[0], commands[0], u.Name)
+	}
+	if len(rivals) == 1 {
+		return fmt.Sprintf("no node that is up has its newest data, but %s. Start the nodes that are down, promote the replica with %s, "+
+			"or use the data of another node: \"shoal volume update --force --home NODE %s\"", places[0], commands[0], u.Name)
+	}
+	return fmt.Sprintf("its data has diverged: %s. Choose with %s; the other data is kept", strings.Join(places, ", and "), strings.Join(commands, " or "))
+}
+
+// inConflict reports whether a generation is one of those that a user has to choose from.
+func (u *Use) inConflict(data api.DataIdentity) bool {
+	return slices.ContainsFunc(u.Conflict, func(f api.FoundData) bool { return f.Data.ID == data.ID })
+}
