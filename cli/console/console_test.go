@@ -28,6 +28,7 @@ type cluster struct {
 	rights   api.Rights
 	asked    []string
 	down     bool // it has no leader
+	revoked  bool // the viewer's token was removed
 }
 
 func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -40,6 +41,9 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.asked = append(c.asked, r.Method+" "+path)
 	var out any
 	switch {
+	case c.revoked:
+		w.WriteHeader(http.StatusUnauthorized)
+		out = map[string]string{"message": "token guest was removed"}
 	case c.down:
 		w.WriteHeader(http.StatusServiceUnavailable)
 		out = map[string]string{"message": "no leader"}
@@ -208,6 +212,16 @@ func TestPagesOutliveOutages(t *testing.T) {
 	}
 	if len(got) < 5 || got[0] != "event: late" || !strings.Contains(got[1], "may be old") || got[2] != "event: late" || got[3] != "data: " || !strings.Contains(got[4], `"id":"state"`) {
 		t.Errorf("the browser gets\n%s", strings.Join(got, "\n"))
+	}
+}
+
+// TestStreamEndsWithTheToken: the page is made again after its token was removed, and before the API ends the stream.
+func TestStreamEndsWithTheToken(t *testing.T) {
+	s := start(t, &cluster{revoked: true})
+	s.Client().Timeout = time.Minute
+	_, events := get(t, s, "?seen=old", "Accept", "text/event-stream")
+	if events != "event: end\ndata: token guest was removed\n\n" {
+		t.Errorf("the browser gets %q", events)
 	}
 }
 

@@ -59,7 +59,7 @@ func (s *console) page(p page) http.Handler {
 			s.follow(w, v, p)
 			return
 		}
-		text, status := s.render(v, p)
+		text, status, _ := s.render(v, p)
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		out := compressed(w, r)
 		w.WriteHeader(status)
@@ -77,8 +77,8 @@ func (s *console) visit(r *http.Request) (*visit, error) {
 	return &visit{Request: r, console: s, conn: conn, path: strings.TrimPrefix(r.URL.Path, "/"), kept: map[string]kept{}}, nil
 }
 
-// render makes a page. An error of the API becomes part of it.
-func (s *console) render(v *visit, p page) (text string, status int) {
+// render makes a page. An error of the API becomes part of it, and is also returned as problem.
+func (s *console) render(v *visit, p page) (text string, status int, problem string) {
 	status = http.StatusOK
 	to := screen{
 		Base: cmp.Or(v.Header.Get(BaseHeader), Prefix), Path: v.path, Title: strings.TrimPrefix(v.name()+" · "+p.title, " · "), Section: cmp.Or(p.section, p.template),
@@ -95,9 +95,9 @@ func (s *console) render(v *visit, p page) (text string, status int) {
 	var out bytes.Buffer
 	if err := s.templates.ExecuteTemplate(&out, name, to); err != nil {
 		s.log.Error("a page cannot be shown", zap.String("path", v.path), zap.Error(err))
-		return "This page cannot be shown: see the daemon's log.", http.StatusInternalServerError
+		return "This page cannot be shown: see the daemon's log.", http.StatusInternalServerError, ""
 	}
-	return out.String(), status
+	return out.String(), status, to.Error
 }
 
 func statusOf(err error) int {
@@ -132,18 +132,26 @@ func (s *console) follow(w http.ResponseWriter, v *visit, p page) {
 	out := compressed(w, v.Request)
 	defer out.Close()
 	flush := http.NewResponseController(w)
+	end := func(reason string) {
+		fmt.Fprintf(out, "event: end\ndata: %s\n\n", line(reason))
+		_, _ = out.Flush(), flush.Flush() // the browser may have left
+	}
 	seen := v.URL.Query().Get("seen")
 	var last *fragment
 	late := false
 	sent := time.Now()
 	for {
 		began := time.Now()
-		text, status := s.render(v, p)
+		text, status, problem := s.render(v, p)
 		if why := context.Cause(v.Context()); why != nil {
 			if errdefs.IsUnauthorized(why) || errdefs.IsPermissionDenied(why) { // else the daemon stops, and the browser comes back
-				fmt.Fprintf(out, "event: end\ndata: %s\n\n", line(plain(why)))
-				_, _ = out.Flush(), flush.Flush()
+				end(plain(why))
 			}
+			return
+		}
+		// The API refuses a removed token at once, but ends open streams only with its next check.
+		if status == http.StatusUnauthorized {
+			end(problem)
 			return
 		}
 		if ill := status >= http.StatusInternalServerError; ill != late {

@@ -146,6 +146,8 @@ func newServer(name, address string, to http.RoundTripper) (*server, error) {
 	return d, nil
 }
 
+const eventStream = "text/event-stream"
+
 // explain turns an error of the API, which is meant for programs, into text: the token may have ended.
 func explain(r *http.Response) error {
 	if r.StatusCode < http.StatusBadRequest || !strings.HasPrefix(r.Header.Get("Content-Type"), "application/json") {
@@ -157,8 +159,16 @@ func explain(r *http.Response) error {
 		return fmt.Errorf("it answers %s", r.Status)
 	}
 	text := "The cluster refuses to show this page: " + refusal.Message + "\n\nRun \"shoal ui\" again once you have access.\n"
+	contentType := "text/plain; charset=utf-8"
+	// A browser hides the response to a refused event stream from the page, which would report a lost connection.
+	isRefused := r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden
+	if isRefused && strings.Contains(r.Request.Header.Get("Accept"), eventStream) {
+		r.StatusCode = http.StatusOK
+		contentType = eventStream
+		text = "event: end\ndata: " + strings.Join(strings.Fields(refusal.Message), " ") + "\n\n"
+	}
 	r.Body, r.ContentLength = io.NopCloser(strings.NewReader(text)), int64(len(text))
-	r.Header.Set("Content-Type", "text/plain; charset=utf-8")
+	r.Header.Set("Content-Type", contentType)
 	r.Header.Set("Content-Length", strconv.Itoa(len(text)))
 	return nil
 }

@@ -79,12 +79,36 @@ func TestErrorsForPrograms(t *testing.T) {
 		{http.StatusNotFound, "text/html", "<p>", "<p>"},
 	} {
 		r := &http.Response{StatusCode: c.status, Header: http.Header{"Content-Type": {c.kind}}, Body: io.NopCloser(strings.NewReader(c.body))}
+		r.Request = httptest.NewRequest(http.MethodGet, "/", nil)
 		if err := explain(r); err != nil {
 			t.Fatal(err)
 		}
 		text, err := io.ReadAll(r.Body)
 		if err != nil || !strings.Contains(string(text), c.want) || c.status == http.StatusUnauthorized && strings.Contains(string(text), "{") {
 			t.Errorf("%s becomes %s, %v", c.body, text, err)
+		}
+	}
+}
+
+func TestRefusedStreamEndsWithTheReason(t *testing.T) {
+	for status, wantEnd := range map[int]bool{http.StatusUnauthorized: true, http.StatusForbidden: true, http.StatusServiceUnavailable: false} {
+		r := &http.Response{
+			StatusCode: status,
+			Header:     http.Header{"Content-Type": {"application/json"}},
+			Body:       io.NopCloser(strings.NewReader(`{"message":"two\nlines"}`)),
+			Request:    httptest.NewRequest(http.MethodGet, "/", nil),
+		}
+		r.Request.Header.Set("Accept", eventStream)
+		if err := explain(r); err != nil {
+			t.Fatal(err)
+		}
+		text, err := io.ReadAll(r.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		isStream := r.StatusCode == http.StatusOK && r.Header.Get("Content-Type") == eventStream
+		if isStream != wantEnd || wantEnd && string(text) != "event: end\ndata: two lines\n\n" {
+			t.Errorf("status %d becomes %d, %q", status, r.StatusCode, text)
 		}
 	}
 }

@@ -70,6 +70,10 @@ async function again() {
       location.reload();
       return;
     }
+    if (answer.status === 401 || answer.status === 403) { // the connection works, and another try would not help
+      offline(await answer.text());
+      return;
+    }
   } catch {
     // no connection yet
   }

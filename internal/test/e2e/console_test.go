@@ -202,6 +202,15 @@ func TestConsoleRights(t *testing.T) {
 	v.sees("secret_web not found")
 	v.open("")
 	v.sees("shop_web")
+	create(t, h, "--name", "shop_api", "--label", "com.docker.stack.namespace=shop", testbed.WebV1)
+	v.sees("shop_api") // so the page's stream is open
 	testbed.Must(t, h.Shoal("token", "rm", "guest"))
 	v.sees("token guest was removed")
+
+	// A tab that becomes visible again opens a new stream, and says why that is refused.
+	const showAgain = `document.querySelector("#offline").textContent = ""; document.dispatchEvent(new Event("visibilitychange"))`
+	if _, err := chromedp.Run(v.tab, chromedp.Evaluate[bool](showAgain)); err != nil {
+		t.Fatal(err)
+	}
+	v.sees("no such token: it was removed")
 }
