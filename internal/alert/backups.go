@@ -8,8 +8,9 @@ import (
 
 // These kinds are separate from kindBackup, so that an alert that lasts does not hide a new one.
 const (
-	kindBackupPrune  = "backup-prune"
-	kindBackupShrunk = "backup-shrunk"
+	kindBackupIncomplete = "backup-incomplete"
+	kindBackupPrune      = "backup-prune"
+	kindBackupShrunk     = "backup-shrunk"
 )
 
 // ofBackups returns at most one condition of each kind for a volume, however many targets have it.
@@ -29,6 +30,9 @@ func (f facts) ofBackups(v api.VolumeStatus) (all []condition) {
 			add(kindBackup, "the backup of "+name+" is overdue", "all its backups were removed")
 		case b.Overdue(f.now):
 			add(kindBackup, "the backup of "+name+" is overdue", "the last one is of "+b.At.UTC().Format(timeFormat))
+		}
+		if b.Incomplete && b.Every > 0 { // without a schedule, the command has shown the warning
+			add(kindBackupIncomplete, "the backup of "+name+" leaves out files", b.Warning)
 		}
 		if b.Shrunk != "" {
 			add(kindBackupShrunk, "volume "+v.Name+" may have lost data, so its old backups are kept", b.Shrunk)

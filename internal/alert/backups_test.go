@@ -18,6 +18,8 @@ func TestAlertsOfEachBackupTarget(t *testing.T) {
 	}{
 		{api.BackupStatus{Every: time.Hour, At: now}, nil},
 		{api.BackupStatus{Every: time.Hour, At: now.Add(-3 * time.Hour)}, []string{kindBackup}},
+		{api.BackupStatus{Every: time.Hour, At: now, Warning: "a path is too long", Incomplete: true}, []string{kindBackupIncomplete}},
+		{api.BackupStatus{Every: time.Hour, At: now, Warning: "all files are read again"}, nil},
 		{api.BackupStatus{At: now, PruneProblem: "access denied"}, []string{kindBackupPrune}},
 		{api.BackupStatus{Every: time.Hour, At: now, Problem: "no route", Shrunk: "far smaller"}, []string{kindBackup, kindBackupShrunk}},
 		{api.BackupStatus{At: now.Add(-2 * api.RecentBackup), PruneProblem: "access denied"}, nil},

@@ -12,8 +12,6 @@ const (
 	TrashPrefix = "shoal-trash."
 	// DefaultTrashTime is how long such data is kept.
 	DefaultTrashTime = 7 * 24 * time.Hour
-	// TrashDiskFull is the disk usage, in percent, from which a node empties its trash early.
-	TrashDiskFull = 85
 	// PruneGuardOption and PruneGuardValue are a driver option that sets no quota, and so has only one
 	// effect: "docker volume prune" and "docker system prune" skip volumes that have any option.
 	PruneGuardOption, PruneGuardValue = "size", "0"

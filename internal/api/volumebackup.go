@@ -46,6 +46,8 @@ type VolumeBackup struct {
 	Problem  string    `json:",omitempty"`
 	// Warning says what the last complete backup has left out, or what else went wrong during it.
 	Warning string `json:",omitempty"`
+	// Incomplete is set if that backup has left out files.
+	Incomplete bool `json:",omitempty"`
 	// PruneProblem is why old backups could not be removed the last time.
 	PruneProblem string `json:",omitempty"`
 	// Shrunk is set while a backup is far smaller than earlier ones. The repository decides that, and this only reports it.
@@ -110,8 +112,9 @@ type BackupStatus struct {
 	VerifiedAt time.Time     `json:",omitzero"`
 	EarlierAt  time.Time     `json:",omitzero"` // see VolumeBackup
 	Problem    string        `json:",omitempty"`
-	// Warning, PruneProblem and Shrunk are those of VolumeBackup.
+	// Warning, Incomplete, PruneProblem and Shrunk are those of VolumeBackup.
 	Warning      string                 `json:",omitempty"`
+	Incomplete   bool                   `json:",omitempty"`
 	PruneProblem string                 `json:",omitempty"`
 	Shrunk       string                 `json:",omitempty"`
 	Locations    []BackupLocationStatus `json:",omitempty"`

@@ -146,6 +146,8 @@ type JobResult struct {
 	Repository *RepositoryReport `json:",omitempty"`
 	// Missing says what a partial restore could not restore.
 	Missing string `json:",omitempty"`
+	// NothingToUndelete is set if the data that VolumeJob.Undelete names is gone, and the volume is unchanged.
+	NothingToUndelete bool `json:",omitempty"`
 }
 
 // RepositoryReport is what a job has found and done at a backup target.
@@ -160,4 +162,5 @@ type RepositoryReport struct {
 	Shrunk       string   `json:",omitempty"` // see VolumeBackup
 	Removed      []string `json:",omitempty"` // IDs of backups
 	Freed        uint64   `json:",omitempty"` // bytes
+	Incomplete   bool     `json:",omitempty"` // see VolumeBackup
 }

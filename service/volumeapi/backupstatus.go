@@ -19,6 +19,7 @@ func backupStatus(survey *volumes.Survey, u *volumes.Use) (*api.BackupStatus, []
 			EarlierAt:    b.EarlierAt,
 			Problem:      b.Problem,
 			Warning:      b.Warning,
+			Incomplete:   b.Incomplete,
 			PruneProblem: b.PruneProblem,
 			Shrunk:       b.Shrunk,
 		}

@@ -151,6 +151,7 @@ func recordAfter(b api.VolumeBackup, op *api.VolumeOperation, r result, nodeID s
 	b.FailedAt = time.Time{}
 	b.Problem = ""
 	b.Warning = strings.Join(r.Warnings, "; ")
+	b.Incomplete = report.Incomplete
 	b.At = r.at.UTC().Add(-r.Age)
 	if op.Backup.Verify {
 		b.VerifiedAt = r.at.UTC()
@@ -187,6 +188,9 @@ func (p *planner) download(u *Use, op *api.VolumeOperation) {
 		Group{u}.Fail(r.err.Error(), p.now)
 	case len(r.Snapshots) == 0:
 		Group{u}.Fail(noSnapshot, p.now)
+	case r.Snapshots[0].Shrunk != "" && op.Snapshot == "" && len(u.Users) > 0:
+		// After a loss of data, the last backup is often one of the emptied volume. A service must not get it by default.
+		Group{u}.Fail(r.Snapshots[0].Shrunk+": choose the backup to restore with --backup", p.now)
 	default:
 		next, from := api.Clone(op), r.Snapshots[0]
 		next.Backup, next.Notice = nil, restoreNotice(from, r.Missing)

@@ -57,6 +57,17 @@ func TestRecordFollowsTheRepository(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLastBackupCountsAsIncomplete(t *testing.T) {
+	var b api.VolumeBackup
+	for _, incomplete := range []bool{true, false} {
+		r := result{JobResult: api.JobResult{Repository: &api.RepositoryReport{Incomplete: incomplete}}}
+		b = recordAfter(b, &api.VolumeOperation{Backup: &api.BackupPlan{}}, r, "n1")
+		if b.Incomplete != incomplete {
+			t.Errorf("after a backup with Incomplete %v: %+v", incomplete, b)
+		}
+	}
+}
+
 func TestBackupsOfAnEarlierReleaseGetTheirLocation(t *testing.T) {
 	b := &api.VolumeBackup{Plan: api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}}, At: time.Now()}
 	u := &Use{Volume: &api.Volume{Home: "n1", Backup: b}}

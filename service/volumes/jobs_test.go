@@ -284,6 +284,8 @@ func (n *node) activate(job api.VolumeJob) (r api.JobResult, err error) {
 		case own != nil && own.arrived.Equal(job.Until):
 		case job.Undelete != "" && next != nil:
 			due = append(due, v)
+		case job.Undelete != "" && n.dirs[api.AsideName(v.Name, job.Until)] == nil:
+			return api.JobResult{NothingToUndelete: true}, nil
 		case next == nil || next.version == "" || next.damaged:
 			return r, errors.New("the copy of volume " + v.Name + " cannot be used")
 		case version != "" && next.version != version:

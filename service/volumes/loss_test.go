@@ -277,6 +277,21 @@ func TestUndelete(t *testing.T) {
 			w.runs("db", "n2")
 			w.rest()
 		},
+		"data that expires meanwhile leaves the volume as it is": func(w *world) {
+			entry, _ := moved(w)
+			w.must(w.move("data", "n1"))
+			w.runs("db", "n1")
+			w.rest()
+			before := w.held("n1", "data")
+			w.must(undelete(w, entry.Name, api.Undelete{Force: true}))
+			w.locked(func() { delete(w.nodes["n1"].dirs, entry.Name) })
+			w.ends("data", true, "has expired or was removed")
+			w.runs("db", "n1")
+			w.rest()
+			if v := w.volume("data"); !w.held("n1", "data").includes(before) || len(v.Former) > 0 {
+				w.t.Fatalf("the volume is not as it was: %+v", v)
+			}
+		},
 		"a user's removal leaves nothing in the trash": func(w *world) {
 			w.withCopy(nil)
 			w.removeService("db")

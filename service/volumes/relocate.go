@@ -168,6 +168,10 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 		if !done {
 			return
 		}
+		if r.NothingToUndelete {
+			g.Fail(fmt.Sprintf("%s has expired or was removed from node %s; the volume keeps its data", op.Undelete, p.NodeName(op.To)), p.now)
+			return
+		}
 		if r.err == nil {
 			p.arrived(g, op, r.Aside)
 			return

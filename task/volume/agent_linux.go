@@ -52,13 +52,13 @@ type Agent struct {
 
 	trashing     sync.RWMutex // held for reading while data moves to the trash
 	trashChanged notify.Chan
-	diskFull     func(dir string) bool
+	usedPercent  func(dir string) float64
 }
 
 // New returns an Agent.
 func New(c Config) *Agent {
 	c.Log = c.Log.Named("volumes")
-	return &Agent{Config: c, pausing: newTurn(), opening: newTurn(), trashChanged: notify.NewChan(), diskFull: isDiskFull}
+	return &Agent{Config: c, pausing: newTurn(), opening: newTurn(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
 }
 
 // Run does a job, and adds the bytes that it transfers to progress.

@@ -142,6 +142,7 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 	if job.Backup.IsDirectory() {
 		old.report.Storage = storageOf(job.Backup.Target.URL, v.Dir)
 	}
+	old.report.Incomplete = len(stats.Skipped) > 0
 	r.Warnings = append(r.Warnings, old.warnings...)
 	r.Repository = &old.report
 	r.Snapshots = []api.VolumeSnapshot{backup.Listing{}.Describe(saved)}

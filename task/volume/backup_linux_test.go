@@ -49,7 +49,7 @@ func TestBackupJobs(t *testing.T) {
 	r, err := backUp(treetest.Bytes(2, 1<<20), 1)
 	must(t, err)
 	remain(1)
-	if !r.Repository.Pruned || r.Repository.Storage != "" {
+	if !r.Repository.Pruned || r.Repository.Storage != "" || r.Repository.Incomplete {
 		t.Errorf("%+v", r.Repository)
 	}
 
@@ -84,6 +84,21 @@ func TestBackupJobs(t *testing.T) {
 	remain(2)
 	if r.Repository.PruneProblem == "" {
 		t.Errorf("%+v", r.Repository)
+	}
+}
+
+func TestBackupReportsSkippedFiles(t *testing.T) {
+	a, e := newAgent(t)
+	a.State = func() *api.NodeState { return &api.NodeState{} }
+	e.put("data", "rows")
+	own, _, err := a.find(t.Context(), "data")
+	must(t, err)
+	treetest.WriteLong(t, own.Dir, treetest.LongPath(170, "file"), "x")
+	plan := api.BackupPlan{Target: api.BackupTarget{URL: t.TempDir()}, Passphrase: "correct horse"}
+	r, err := run(t, a, api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}, "data")
+	must(t, err)
+	if !r.Repository.Incomplete || len(r.Warnings) != 1 {
+		t.Errorf("%+v, warnings %q", r.Repository, r.Warnings)
 	}
 }
 

@@ -38,7 +38,7 @@ type engine struct {
 func newAgent(t *testing.T) (*Agent, *engine) {
 	e := &engine{t: t, dir: t.TempDir(), users: map[string][]task.VolumeUser{}, stopped: map[string]bool{}, prunable: map[string]bool{}, mounts: map[string][]string{}}
 	a := New(Config{Engine: e, State: func() *api.NodeState { return nil }, Log: zap.NewNop()})
-	a.diskFull = func(string) bool { return false }
+	a.usedPercent = func(string) float64 { return 0 }
 	return a, e
 }
 

@@ -19,6 +19,9 @@ import (
 // The jobs here give whole directories another role, by renaming them. Each finds out what an earlier
 // attempt has done, so it can be killed anywhere, and no state has half of the data.
 
+// errRemoved ends the error of an activation whose data no longer exists.
+var errRemoved = errors.New("was removed from the engine")
+
 // arrival is a directory that is to become the data of a volume.
 type arrival struct {
 	api.JobVolume
@@ -80,7 +83,7 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 	}
 	from, ok, err := a.find(ctx, name)
 	if err == nil && (!ok || job.Undelete != "" && !from.hasData()) {
-		err = fmt.Errorf("volume %s, which has the data for %s, was removed from the engine", name, v.Name)
+		err = fmt.Errorf("volume %s, which has the data for %s, %w", name, v.Name, errRemoved)
 	}
 	next := arrival{JobVolume: v, from: from, dir: from.replicaData().Dir}
 	if err != nil {
@@ -201,9 +204,18 @@ func (a *Agent) undelete(ctx context.Context, job api.VolumeJob) (api.JobResult,
 	}
 	defer unlock()
 	r, err := a.activate(ctx, job)
+	if errors.Is(err, errRemoved) && a.isUntouched(ctx, job.Volumes[0].Name, job.Until) {
+		return api.JobResult{NothingToUndelete: true}, nil
+	}
 	if err == nil {
 		a.removeEmpty(ctx, job.Undelete)
 		a.trashChanged.Notify()
 	}
 	return r, err
+}
+
+// isUntouched reports whether it is certain that no earlier attempt of an activation has set a volume's data aside.
+func (a *Agent) isUntouched(ctx context.Context, name string, occasion time.Time) bool {
+	_, isAside, err := a.find(ctx, api.AsideName(name, occasion))
+	return err == nil && !isAside
 }

@@ -27,6 +27,10 @@ const (
 	trashCheckEvery = 5 * time.Second
 	// trashRetry is the wait after the engine could not list its volumes or remove one.
 	trashRetry = 30 * time.Second
+	// Above diskLow percent of disk usage, data stays in the trash only for shortTrashTime. A large disk can be that
+	// full for years, and a mistake still needs time to be noticed. Above diskFull percent, data is deleted at once.
+	diskLow, diskFull = 85.0, 95.0
+	shortTrashTime    = 24 * time.Hour
 )
 
 // toTrash moves a directory with data of a volume to the trash. move renames it to the given empty directory.
@@ -94,8 +98,14 @@ func trashAmong(all []task.Volume) (trash []trashed) {
 }
 
 // isDue reports whether a volume in the trash is to be deleted now. One without a description never expires.
-func (t trashed) isDue(now time.Time, diskFull bool) bool {
-	return t.empty || diskFull || !t.ExpiresAt.IsZero() && !now.Before(t.ExpiresAt)
+func (t trashed) isDue(now time.Time, usedPercent float64) bool {
+	switch {
+	case t.empty, usedPercent > diskFull:
+		return true
+	case usedPercent > diskLow && now.Sub(t.DeletedAt) >= shortTrashTime:
+		return true
+	}
+	return !t.ExpiresAt.IsZero() && !now.Before(t.ExpiresAt)
 }
 
 // RunTrash deletes data in the trash when it expires or the disk is full, until ctx ends. While the trash is
@@ -129,8 +139,8 @@ func (a *Agent) awaitTrash(ctx context.Context, trash []trashed) bool {
 		case <-a.trashChanged:
 			return true
 		case now := <-check:
-			full := a.diskFull(trash[0].dir)
-			if slices.ContainsFunc(trash, func(t trashed) bool { return t.isDue(now, full) }) {
+			used := a.usedPercent(trash[0].dir)
+			if slices.ContainsFunc(trash, func(t trashed) bool { return t.isDue(now, used) }) {
 				return true
 			}
 		}
@@ -148,15 +158,15 @@ func (a *Agent) emptyTrash(ctx context.Context, now time.Time) (rest []trashed, 
 		return nil, err
 	}
 	for _, t := range trash {
-		full := a.diskFull(t.dir)
-		if !t.isDue(now, full) {
+		used := a.usedPercent(t.dir)
+		if !t.isDue(now, used) {
 			rest = append(rest, t)
 			continue
 		}
 		if err := a.deleteFromTrash(ctx, t); err != nil {
 			failed = err // a container may have it, which must not hold up the others
 		} else if !t.empty {
-			a.Log.Info("data deleted from the trash", zap.String("name", t.Name), zap.Bool("disk-full", full))
+			a.Log.Info("data deleted from the trash", zap.String("name", t.Name), zap.Int("disk-used-percent", int(used)))
 		}
 	}
 	return rest, failed
@@ -171,14 +181,19 @@ func (a *Agent) deleteFromTrash(ctx context.Context, t trashed) error {
 	return a.Engine.RemoveVolume(ctx, t.Name)
 }
 
-// isDiskFull reports whether the file system of a volume's directory is so full that the trash has to go.
-func isDiskFull(dir string) bool {
+// usedPercent returns how full the file system of a volume's directory is: its blocks or its inodes, whichever
+// is more. It returns 0 if that is unknown.
+func usedPercent(dir string) (percent float64) {
 	var disk unix.Statfs_t
 	volumes := filepath.Dir(filepath.Dir(dir)) // it also exists after the volume was removed
 	if unix.Statfs(volumes, &disk) != nil {
-		return false
+		return 0
 	}
-	used := disk.Blocks - disk.Bfree
-	blocksFull := used*100 > (used+disk.Bavail)*api.TrashDiskFull
-	return blocksFull || disk.Files > 0 && (disk.Files-disk.Ffree)*100 > disk.Files*api.TrashDiskFull
+	if used := disk.Blocks - disk.Bfree; used > 0 {
+		percent = 100 * float64(used) / float64(used+disk.Bavail)
+	}
+	if disk.Files > 0 {
+		percent = max(percent, 100*float64(disk.Files-disk.Ffree)/float64(disk.Files))
+	}
+	return percent
 }

@@ -1,12 +1,15 @@
 package volume
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"shoal/internal/api"
+	"shoal/task/volume/tree/treetest"
 )
 
 func trashOf(t *testing.T, a *Agent) []api.TrashEntry {
@@ -84,12 +87,44 @@ func TestTrashIsEmptied(t *testing.T) {
 	}
 	left(time.Minute, "hour older newer")
 	left(2*time.Hour, "older newer")
-	a.diskFull = func(string) bool { return len(trashOf(t, a)) > 1 }
+	a.usedPercent = func(string) float64 { return 84 + 6*float64(len(trashOf(t, a))) } // 96, then 90
 	left(2*time.Hour, "newer")
+	a.usedPercent = func(string) float64 { return 85 }
 	left(api.DefaultTrashTime-time.Minute, "newer")
 	left(api.DefaultTrashTime, "")
 	if e.text("users") != "data" {
 		t.Error("a volume outside the trash was removed")
+	}
+}
+
+func TestLowDiskKeepsTheTrashForADay(t *testing.T) {
+	entry := trashed{TrashEntry: api.TrashEntry{DeletedAt: occasion, ExpiresAt: occasion.Add(api.DefaultTrashTime)}}
+	if entry.isDue(occasion.Add(23*time.Hour), 94) || !entry.isDue(occasion.Add(24*time.Hour), 86) {
+		t.Error("on a disk that is 86 to 94 % full, the data does not stay for exactly a day")
+	}
+}
+
+func TestUsedPercent(t *testing.T) {
+	disk := treetest.Tmpfs(t, "1000k")
+	must(t, os.WriteFile(filepath.Join(disk, "file"), make([]byte, 900<<10), 0o600))
+	if got := usedPercent(filepath.Join(disk, "removed", "_data")); got < 89 || got > 91 {
+		t.Errorf("%.1f %% are used, want 90", got)
+	}
+}
+
+// TestUndeleteOfExpiredData: the node says that the data is gone only while the volume is untouched.
+func TestUndeleteOfExpiredData(t *testing.T) {
+	a, e := newAgent(t)
+	e.put("a", "present")
+	job := api.VolumeJob{Kind: api.JobActivate, Undelete: api.TrashPrefix + "a.expired", Until: occasion}
+	r, err := run(t, a, job, "a")
+	if err != nil || !r.NothingToUndelete || e.text("a") != "present" {
+		t.Fatalf("%+v, %v; the volume has %q", r, err, e.text("a"))
+	}
+	_, err = a.setAside(t.Context(), api.JobVolume{Name: "a"}, occasion) // as an interrupted attempt does
+	must(t, err)
+	if r, err = run(t, a, job, "a"); err == nil || r.NothingToUndelete {
+		t.Errorf("after the volume's data was set aside: %+v, %v", r, err)
 	}
 }
 

@@ -89,3 +89,53 @@ func TestVolumeSafety(t *testing.T) {
 		t.Errorf("after the undelete: %v, %v", info, err)
 	}
 }
+
+// TestVolumeShrinks: a volume that has lost most of its data replaces its replica only after "volume confirm".
+func TestVolumeShrinks(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 1)
+	m, worker := bed.Host(0), bed.Host(1)
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", "h2"))
+	create(t, m, "--name", "queue",
+		"--mount", "src=jobs,dst=/data,volume-label=shoal.copies=2,volume-label=shoal.copies.every=1s", testbed.WebV1)
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "active", "h2"))
+	for name, size := range map[string]int{"small": 10, "big": 1 << 20} {
+		if err := os.WriteFile(volumeFile(m, "jobs", name), make([]byte, size), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	replicaHas := func(name string) bool {
+		_, err := os.Stat(volumeFile(worker, "shoal-copy.jobs", "data/"+name))
+		return err == nil
+	}
+	replicated := func() {
+		t.Helper()
+		at := time.Now()
+		volumeIs(t, m, "jobs", func(s api.VolumeStatus) bool { return len(s.Copies) == 1 && s.Copies[0].At.After(at) })
+	}
+	replicated()
+	contains(t, m.Shoal("volume", "confirm", "jobs").Stderr, "no task and no volume replica was waiting")
+	replicated()
+
+	if err := os.Remove(volumeFile(m, "jobs", "big")); err != nil {
+		t.Fatal(err)
+	}
+	volumeIs(t, m, "jobs", func(s api.VolumeStatus) bool { return len(s.Copies) == 1 && s.Copies[0].Shrunk })
+	contains(t, m.Shoal("volume", "ls").Stderr, "has shrunk", "shoal volume confirm jobs")
+	if !replicaHas("big") {
+		t.Fatal("the replica has lost the file before anybody confirmed that")
+	}
+
+	testbed.Must(t, m.Shoal("volume", "confirm", "jobs"))
+	replicated()
+	if replicaHas("big") || !replicaHas("small") {
+		t.Error("after the confirmation, the replica differs from the volume")
+	}
+	trash := lines(testbed.Must(t, m.Shoal("volume", "ls", "--trash", "--quiet")))
+	if len(trash) != 1 {
+		t.Fatalf("the trash has %q", trash)
+	}
+	if _, err := os.Stat(volumeFile(worker, trash[0], "big")); err != nil {
+		t.Errorf("the old replica is not in the trash: %v", err)
+	}
+}

@@ -136,6 +136,7 @@ func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.
 	}
 	b.meter.mu.Lock() // uploads still report their progress
 	b.meter.stats.Warnings = append(b.meter.stats.Warnings, captured.Warnings...)
+	b.meter.stats.Skipped = captured.Warnings
 	b.meter.mu.Unlock()
 	m := manifest{files: captured.Files}
 	for _, f := range m.files {

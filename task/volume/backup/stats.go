@@ -17,6 +17,7 @@ type Stats struct {
 	Transferred int64
 	Pause       time.Duration // how long a backup paused the writers
 	Warnings    []string      // files that were left out, and damaged objects that did not prevent it
+	Skipped     []string      // the warnings about files that a backup has left out
 	Damage      Damage        // what a read with ReadOptions.Partial could not get
 }
 
