@@ -118,7 +118,9 @@ func (p pin) restrict(v *store.View, q scheduler.Request) scheduler.Request {
 // taskVolumes returns what the node of a task has to know of its volumes.
 func (p pin) taskVolumes() (out []api.TaskVolume) {
 	for _, vol := range p.volumes {
-		t := api.TaskVolume{Name: vol.Name, Expected: vol.Created, MayShrink: vol.Settings().MayShrink}
+		settings := vol.Settings()
+		t := api.TaskVolume{Name: vol.Name, Expected: vol.Created, MayShrink: settings.MayShrink}
+		t.Valued = settings.Copies > 1 || vol.Backup != nil
 		if op := vol.Operation; op != nil && op.Phase != api.PhaseCopying {
 			t.Expected, t.Arriving, t.Notice = false, true, op.Notice
 		} else {

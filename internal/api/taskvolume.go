@@ -18,6 +18,8 @@ type TaskVolume struct {
 	Identified bool         `json:",omitempty"`
 	// MayShrink is set if the volume may be empty although it had data; see ShrinkLabel.
 	MayShrink bool `json:",omitempty"`
+	// Valued is set if the volume has replicas or backups, so that it must not be emptied even by its task.
+	Valued bool `json:",omitempty"`
 	// OneWriter is set if the task must not start while a task that it replaces may still write the volume.
 	OneWriter bool `json:",omitempty"`
 }

@@ -82,6 +82,7 @@ const (
 	VolumeRemoved    = "it was removed from the engine"
 	VolumeRecreated  = "it was removed from the engine, and an empty volume of the same name was created"
 	VolumeUnmounted  = "the disk that was mounted on its directory is not mounted"
+	VolumeHidden     = "the disk that was missing is mounted again, and hides the data that has replaced the disk's"
 	VolumeEmptied    = "its directory was emptied (if that is normal for this volume, give it the label " + ShrinkLabel + "=true)"
 	VolumeRolledBack = "the node has an older generation of the data, as after a rollback of its disk to a snapshot"
 )
@@ -119,6 +120,9 @@ type VolumeCopy struct {
 	Warning string `json:",omitempty"`
 	// Shrunk is set if the node has refused the last transfer because the volume is now empty or far smaller.
 	Shrunk bool `json:",omitempty"`
+	// Frozen is set from the first refusal of a shrunk volume, this one or one that is replicated with it, until a
+	// transfer succeeds. Such a replica may be weeks old, whatever the last transfer has failed with.
+	Frozen bool `json:",omitempty"`
 	// Unwanted is set if the copy is to be deleted.
 	Unwanted bool `json:",omitempty"`
 }

@@ -77,6 +77,8 @@ func toMove(c *control.Control, survey *volumes.Survey, m api.VolumeMove) (volum
 			return nil, control.Invalid("volumes %s and %s are not used together on one node: name one at a time", u.Name, name)
 		}
 	}
+	// No service needs unused volumes on one node.
+	g = slices.DeleteFunc(g, func(o *volumes.Use) bool { return len(o.Users) == 0 && !slices.Contains(m.Names, o.Name) })
 	for _, o := range g {
 		if err := idle(o); err != nil {
 			return nil, err

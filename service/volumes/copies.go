@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/control"
 )
 
 const (
@@ -24,7 +25,8 @@ const (
 func (p *planner) copies(g Group) {
 	s := g.Settings()
 	keep, leaving := p.copyNodes(g, s.Copies-1)
-	complete := len(keep) == s.Copies-1 && !slices.ContainsFunc(keep, func(id string) bool { return g.CopiedAt(id).IsZero() })
+	unusable := func(id string) bool { return !p.Up(id) || g.CopiedAt(id).IsZero() }
+	complete := len(keep) == s.Copies-1 && !slices.ContainsFunc(keep, unusable)
 	homeHasData := p.Up(g[0].Home) && !slices.ContainsFunc(g, func(u *Use) bool { return u.Lost != "" })
 	for _, u := range g {
 		for _, id := range keep {
@@ -34,7 +36,7 @@ func (p *planner) copies(g Group) {
 		}
 		// A copy goes only when it is not needed: while the home is down, it may be the last.
 		for i, c := range u.Copies {
-			awaitsConfirmation := c.AwaitsConfirmation() && s.Copies > 1
+			awaitsConfirmation := c.Frozen && s.Copies > 1
 			spare := c.At.IsZero() || c.NodeID == u.Home && u.Lost == "" || complete && homeHasData && !awaitsConfirmation
 			// Those of a former home come one by one, and are judged when all are there.
 			coming := slices.ContainsFunc(g, func(o *Use) bool { return o.isFormer(c.NodeID) }) && !c.At.IsZero() && s.Copies > 1
@@ -70,7 +72,10 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 	suitable := p.suitable(g)
 	for _, id := range has {
 		since, down := p.downSince(id)
-		if len(keep) < want && suitable(p.node(id)) && (!down || !g.CopiedAt(id).IsZero() && !p.due(since, copyLostAfter)) {
+		mayReturn := func() bool {
+			return p.node(id).Status.Message != control.NodeLeft && !g.CopiedAt(id).IsZero() && !p.due(since, copyLostAfter)
+		}
+		if len(keep) < want && suitable(p.node(id)) && (!down || mayReturn()) {
 			keep = append(keep, id)
 		}
 	}
@@ -121,6 +126,11 @@ func (g Group) CopiedAt(nodeID string) time.Time {
 // refresh sends what has changed to the copies on a node, when that is due.
 func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	last, _ := g[0].CopyOn(nodeID)
+	for _, u := range g { // a change of any volume may ask for another attempt
+		if c, _ := u.CopyOn(nodeID); c.TriedAt.IsZero() {
+			last.TriedAt = time.Time{}
+		}
+	}
 	wait := s.CopyEvery
 	switch {
 	case last.Problem != "":
@@ -154,6 +164,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		}
 		c.Problem = r.err.Error()
 		c.Shrunk = strings.Contains(c.Problem, "volume "+u.Name+api.ShrunkMarker)
+		c.Frozen = c.Frozen || c.AwaitsConfirmation()
 		if !errdefs.IsUnavailable(r.err) {
 			c.Failures++
 		}

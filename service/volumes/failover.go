@@ -26,7 +26,7 @@ func (p *planner) failOver(g Group) bool {
 	if to == "" || !p.suitable(g)(p.node(to)) || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
 		return false
 	}
-	if g.isFrozenAt(to) {
+	if p.whyStale(g, to) != "" {
 		return false
 	}
 	if p.node(home) != nil && (!p.due(since, s.Failover) || !p.due(p.leading, min(s.Failover, copyRetry))) {
@@ -62,10 +62,26 @@ func (g Group) MayUseReplicaAtHome() bool {
 	return slices.ContainsFunc(g, func(u *Use) bool { return u.Lost != "" || len(u.Conflict) > 0 })
 }
 
-// isFrozenAt reports whether the replicas on a node have refused the latest transfers. They may be days old.
-func (g Group) isFrozenAt(nodeID string) bool {
-	c, _ := g[0].CopyOn(nodeID)
-	return c.AwaitsConfirmation()
+// whyStale returns why the replicas on a node may be too old to be promoted without a user; "" if they are not.
+func (s *Survey) whyStale(g Group, nodeID string) string {
+	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
+		return "replication stopped when the volume shrank"
+	}
+	newest := g.newestReplica()
+	if g.CopiedAt(newest).Sub(g.CopiedAt(nodeID)) > g.Settings().CopyEvery+copyLostAfter {
+		return fmt.Sprintf("node %s has a much newer volume replica (%s)", s.NodeName(newest), g.CopiedAt(newest).UTC().Format(timeFormat))
+	}
+	return ""
+}
+
+// newestReplica returns the node with the newest complete replicas, even if it is down; "" if there is none.
+func (g Group) newestReplica() (nodeID string) {
+	for _, c := range g[0].Copies {
+		if g.CopiedAt(c.NodeID).After(g.CopiedAt(nodeID)) {
+			nodeID = c.NodeID
+		}
+	}
+	return nodeID
 }
 
 // stayingTask returns a task that is taken to serve on, with the data of a group, while its node is cut off;
@@ -110,10 +126,18 @@ func (s *Survey) FailOver(g Group, nodeID, id string, answers api.VolumeAnswers,
 		until, what = since, s.NodeName(from)+" was lost"
 	}
 	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
+	newest := g.newestReplica()
+	passesOver := g.CopiedAt(newest).After(at)
+	if passesOver {
+		notice += fmt.Sprintf("; the newer volume replica on %s goes to the trash", s.NodeName(newest))
+	}
 	for _, u := range g {
 		u.abandonArrival()
 		u.Edit().Operation = &api.VolumeOperation{ID: id, Kind: api.OperationFailover, From: from, To: nodeID, Notice: notice}
 		u.arrive(now, until, u.knownData(answers.Of(u.Name))...)
+		if passesOver { // on the same line, the next transfer would overwrite writes that no other node may have
+			u.Operation.Data.Line = u.Operation.Data.ID
+		}
 	}
 }
 

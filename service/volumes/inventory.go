@@ -160,6 +160,7 @@ func (u *Use) reconcileReplica(nodeID string, r *api.ReplicaFacts) {
 		lost.At = time.Time{}
 		lost.Problem = replicaGone
 		lost.Shrunk = false
+		lost.Frozen = false
 	case listed || r == nil:
 	case u.Data.Related(r.Data) && complete:
 		u.editCopy(nodeID).At = r.At // it is used again, or removed like any spare replica

@@ -179,7 +179,9 @@ func (n *node) mayGiveUp(job api.VolumeJob) error {
 		api.JobDropCopy: {copyPrefix + v.Name}, api.JobKeepAsCopy: {v.Name, copyPrefix + v.Name}, api.JobSetAside: {v.Name}, api.JobDelete: {v.Name},
 	}
 	for _, name := range names[job.Kind] {
-		if d := n.dirs[name]; d != nil && !job.Purge && v.Data.Misses(d.identity) {
+		d := n.dirs[name]
+		isIncompleteReplica := d != nil && name != v.Name && d.version == ""
+		if d != nil && !job.Purge && !isIncompleteReplica && v.Data.Misses(d.identity) {
 			return errors.New(name + " has data that the cluster does not know yet")
 		}
 	}

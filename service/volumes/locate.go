@@ -51,6 +51,7 @@ func (p *planner) locate(u *Use) {
 
 // Locate gives a volume the home that the answers of the nodes show, or the problem that prevents it.
 func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time) {
+	facts = u.acceptEmptied(facts)
 	at := s.find(u, facts)
 	u.explain(at.Problem)
 	if u.Unverified || len(at.Conflict) > 0 {
@@ -86,6 +87,19 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 	if at.Driver != "" {
 		v.State, v.HostPath = api.VolumeShared, at.HostPath
 	}
+}
+
+// acceptEmptied returns the facts as the home reports them once it knows that the volume may shrink.
+func (u *Use) acceptEmptied(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
+	home := facts[u.Home]
+	if home.Lost != api.VolumeEmptied || !u.Settings().MayShrink {
+		return facts
+	}
+	home.Lost = ""
+	home.Exists = true
+	facts = maps.Clone(facts)
+	facts[u.Home] = home
+	return facts
 }
 
 // SetHome makes what a node has the data of a volume, as a user says. The old home sets its own aside. facts are

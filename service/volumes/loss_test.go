@@ -65,6 +65,18 @@ func TestLostData(t *testing.T) {
 			w.runs("db", "n2")
 			w.rest()
 		},
+		"a failover that cannot finish ends when the disk is back": func(w *world) {
+			_, mount := unmounted(w)
+			w.failJobs(api.JobActivate, true)
+			w.must(w.failOver("data", "", true))
+			w.never("db")
+			mount()
+			w.ends("data", true, "no space left")
+			w.failJobs("", false)
+			w.runs("db", "n1")
+			w.rest()
+			w.runs("db", "n1")
+		},
 		"deploying again does not start empty": func(w *world) {
 			unmounted(w)
 			w.removeService("db")
@@ -117,10 +129,8 @@ func TestLostData(t *testing.T) {
 			w.never("db")
 			w.failJobs(api.JobActivate, false)
 			w.must(w.failOver("data", "", true))
-			w.ends("data", true, "no space left")
-			w.failJobs("", false)
 			w.never("db") // a failover that fails does not make the older data good
-			w.must(w.failOver("data", "", true))
+			w.failJobs("", false)
 			w.runs("db", "n2")
 			w.rest()
 		},
@@ -132,6 +142,17 @@ func TestLostData(t *testing.T) {
 			w.shows("data", api.VolumeStateMissing, api.ShrinkLabel)
 			w.must(w.relabel("data", "shoal.may-shrink=true"))
 			w.shows("data", "ready")
+		},
+		"an emptied volume that may shrink leaves a drained home": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.change("db", replicas(0))
+			time.Sleep(time.Minute)
+			w.empty("n1", "data")
+			w.forgetData("data")
+			w.must(w.relabel("data", "shoal.may-shrink=true"))
+			w.availability("n1", swarm.NodeAvailabilityDrain)
+			w.change("db", replicas(1))
+			w.rest()
 		},
 		"a label does not accept a removed volume": func(w *world) {
 			w.withCopy(nil)
@@ -217,6 +238,46 @@ func TestLostReplica(t *testing.T) {
 			}
 			w.reconnect("n1")
 			w.runs("db", "n1")
+			w.rest()
+		},
+		"its node joins again": func(w *world) {
+			w.availability("n3", swarm.NodeAvailabilityDrain)
+			w.withCopy(nil)
+			w.rest()
+			id := w.rejoin("n2")
+			time.Sleep(5 * time.Minute)
+			if trash := volumeapi.Trash(w.ctx, w.Control); len(trash) > 0 || w.held(id, copyPrefix+"data") == nil {
+				w.t.Errorf("the replica was not kept: %+v", trash)
+			}
+		},
+		"an incomplete one of an unknown generation is replaced": func(w *world) {
+			w.availability("n3", swarm.NodeAvailabilityDrain)
+			w.withCopy(nil)
+			w.rest()
+			saved := w.saveCluster()
+			w.restoreCluster(saved)
+			time.Sleep(time.Hour)
+			w.crash("n1")
+			w.removeByHand("n1", "data")
+			w.empty("n2", copyPrefix+"data")
+			w.restoreCluster(saved)
+			time.Sleep(time.Minute)
+			w.forgetData("data")
+			w.must(w.setHome("data", "n2", true))
+			w.rest()
+		},
+		"a failover goes on if the home returns without its data": func(w *world) {
+			w.withCopy(nil, "shoal.copies.failover=0s")
+			w.rest()
+			w.failJobs(api.JobActivate, false)
+			w.lose("n1")
+			w.crash("n1")
+			w.removeByHand("n1", "data")
+			w.reaches("data", api.PhaseArriving)
+			w.reconnect("n1")
+			w.never("db")
+			w.failJobs("", false)
+			w.runs("db", "n2")
 			w.rest()
 		},
 		"a failover that cannot finish ends when the home returns": func(w *world) {

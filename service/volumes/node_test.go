@@ -163,7 +163,9 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 		r, _ := v.Revisions.Get(t.Revision)
 		if n.containers[t.ID] == nil {
 			n.containers[t.ID] = &container{mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), volumes: t.Volumes, service: r.Spec.Name, exclusive: api.Exclusive(&r.Spec)}
-			if !api.Terminal(t.Status.State) && !api.Before(t.Status.State, swarm.TaskStateReady) { // the cluster was restored
+			if api.Terminal(t.Status.State) { // a later restore of the cluster must not start it
+				n.containers[t.ID].status, n.containers[t.ID].reported = t.Status, t.Status.State
+			} else if !api.Before(t.Status.State, swarm.TaskStateReady) { // the cluster was restored
 				n.containers[t.ID].become(swarm.TaskStateFailed, "container was removed outside of shoal", 0)
 				return func() {}
 			}

@@ -120,6 +120,7 @@ func (d *disasters) decide(name string) {
 	if !destroyed && !w.record.blind.Load() && !w.record.wasSetBack(name) {
 		w.t.Errorf("volume %s waits for its user, although all its data is there: %+v", name, w.status(name))
 	}
+	w.await("no backup is under way", func() bool { op := w.volume(name).Operation; return op == nil || op.Kind != api.OperationBackup })
 	if holders := w.holders(name); len(holders) > 0 {
 		w.must(w.setHome(name, pick(w, holders...), false))
 	} else if w.failOver(name, "", true) != nil {

@@ -202,7 +202,7 @@ func (s *Survey) learnReplicas(u *Use, facts map[string]api.VolumeFacts) {
 				*u.editCopy(id) = api.VolumeCopy{NodeID: id}
 			}
 		case !r.Data.IsUnset() && (listed || u.Data.Related(r.Data) || u.inConflict(r.Data)) && !c.At.Equal(r.At):
-			*u.editCopy(id) = api.VolumeCopy{NodeID: id, At: r.At}
+			*u.editCopy(id) = api.VolumeCopy{NodeID: id, At: r.At, Frozen: c.Frozen}
 		}
 	}
 }

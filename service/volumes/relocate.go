@@ -183,9 +183,24 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	}
 	// While the old home is down, the new one may be the first to return. A restore on the old home itself may
 	// have set the data aside already.
-	if p.Up(op.From) && op.From != op.To {
+	if p.Up(op.From) && op.From != op.To && p.oldHomeHasData(g, op) {
+		for _, u := range g {
+			u.setLost("", p.now)
+		}
 		g.Fail(problem, p.now)
 	}
+}
+
+// oldHomeHasData reports whether the volumes could continue on the node that an operation takes them from. If that
+// node has lost any of them, giving up would discard the only data, or leave it on the new home unnoticed.
+func (p *planner) oldHomeHasData(g Group, op *api.VolumeOperation) bool {
+	hasAll := true
+	for _, u := range g {
+		facts, _ := p.ask(op.From, u.Name, askAgain, "go back", op.ID)
+		f, answered := facts[op.From]
+		hasAll = hasAll && answered && p.LossAtHome(u, f) == ""
+	}
+	return hasAll
 }
 
 func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {

@@ -27,8 +27,8 @@ func (s *Survey) Remedy(g Group) string {
 	if t := s.stayingTask(g); t != nil {
 		return fmt.Sprintf("%s has the label %s and may still be serving, so there is no automatic failover; %s", s.taskName(t), api.StayLabel, text)
 	}
-	if g.isFrozenAt(to) {
-		return "replication stopped when the volume shrank, so there is no automatic failover; " + text
+	if why := s.whyStale(g, to); why != "" {
+		return why + ", so there is no automatic failover; " + text
 	}
 	if !settings.Manual && len(g.Users()) > 0 && s.suitable(g)(s.node(to)) {
 		text += ", which happens automatically at " + since.Add(settings.Failover).UTC().Format("15:04:05 MST")
@@ -42,6 +42,9 @@ func (s *Survey) DescribeLoss(u *Use, why string) string {
 	ways := []string{"Put the data back"}
 	if why == api.VolumeUnmounted {
 		ways[0] = "Mount the disk"
+	}
+	if why == api.VolumeHidden {
+		ways[0] = "Unmount the disk"
 	}
 	if why == api.VolumeRemoved && s.hasNodeDown() {
 		ways[0] = "Start the nodes that are down, in case the data has moved there"

@@ -54,7 +54,7 @@ func (w *world) unfinished() string {
 		case !u.Created && len(w.holders(u.Name)) > 0:
 			return "volume " + u.Name + " has data, which the leader does not know"
 		case u.Created && len(u.Copies) != min(g.Settings().Copies, max(active, 1))-1,
-			slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return g.CopiedAt(c.NodeID).IsZero() || c.Problem != "" }):
+			u.Created && slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return g.CopiedAt(c.NodeID).IsZero() || c.Problem != "" }):
 			return fmt.Sprintf("volume %s has the copies %+v", u.Name, u.Copies)
 		}
 		if left := w.leftover(u); left != "" {

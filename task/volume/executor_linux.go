@@ -119,6 +119,7 @@ func (v local) claim(want api.TaskVolume, node, containerID string) error {
 		}
 		if loss = r.see(v.look()); loss == "" && containerID != "" {
 			r.started(containerID)
+			r.Valued = r.Valued || want.Valued
 		}
 	})
 	if loss != "" {
@@ -175,11 +176,15 @@ func (e *Executor) exited(ctx context.Context, containerID string) {
 		}
 		// The exits of others may have been missed, as when the node left the swarm.
 		ended := slices.DeleteFunc(r.Containers, func(id string) bool { return id != containerID && !e.hasExited(ctx, id) })
+		// A container that is older than the record, as after an upgrade, is not listed in it.
+		running, err := e.engine.VolumeUsers(ctx, want.Name)
+		mayBeInUse := err != nil || len(running) > 0
 		_, _ = v.editRecord(func(r *record) {
 			r.see(v.look())
 			for _, id := range ended {
 				r.exited(id)
 			}
+			r.Idle = r.Idle && !mayBeInUse
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/task"
+	"shoal/task/volume/tree/treetest"
 )
 
 // containers creates volumes as an engine does, and has every container exit at once.
@@ -234,4 +235,71 @@ func TestQueueWithBackups(t *testing.T) {
 	queue.Labels = map[string]string{api.ShrinkLabel: "true"}
 	_, _, err = h.agent.source(t.Context(), queue, true)
 	must(t, err)
+}
+
+// TestUnlistedContainerMayEmptyItsVolume: the service's container is older than the record, as after an upgrade.
+func TestUnlistedContainerMayEmptyItsVolume(t *testing.T) {
+	h := newHost(t)
+	h.put("data", "a queued message")
+	h.users["data"] = []task.VolumeUser{{Name: "queue.1", TaskID: "old"}}
+	must(t, runOn(t, h.agent, api.VolumeJob{Kind: api.JobIdentify}, api.JobVolume{Name: "data", Data: h.volume.Data}))
+	h.volume.Expected, h.volume.Identified = true, true
+	must(t, h.start()) // such as "shoal run"
+	h.exit()
+	h.removeFiles()
+	must(t, h.start())
+}
+
+// TestValuedVolumeIsGuardedFromItsFirstTask, also before the first transfer or backup on its new home.
+func TestValuedVolumeIsGuardedFromItsFirstTask(t *testing.T) {
+	h := newHost(t)
+	h.volume.Valued = true
+	h.run()
+	h.removeFiles()
+	h.exit()
+	if err := h.start(); err == nil || !strings.Contains(err.Error(), "was emptied") {
+		t.Errorf("a task on the emptied volume: %v", err)
+	}
+}
+
+// TestDiskReturnsAfterARestore: a user restores a backup while the disk is missing, and a later boot mounts it.
+func TestDiskReturnsAfterARestore(t *testing.T) {
+	h := newHost(t)
+	disk, dir := treetest.Tmpfs(t, "1m"), h.data("data")
+	must(t, os.MkdirAll(dir, 0o755), unix.Mount(disk, dir, "", unix.MS_BIND, ""))
+	t.Cleanup(func() { _ = unix.Unmount(dir, 0) })
+	h.run()
+	h.exit()
+	must(t, unix.Unmount(dir, 0))
+	if f := h.facts(); f.Lost != api.VolumeUnmounted {
+		t.Fatalf("%+v", f)
+	}
+
+	restored := h.data(restorePrefix + "data")
+	must(t, os.MkdirAll(filepath.Join(restored, dataDir), 0o755), os.WriteFile(filepath.Join(restored, versionFile), []byte("v"), 0o644))
+	h.volume.Data = h.volume.Data.NextLine(occasion)
+	job := api.VolumeJob{Kind: api.JobActivate, Restored: true, Version: "v", Until: occasion}
+	must(t, runOn(t, h.agent, job, api.JobVolume{Name: "data", Data: h.volume.Data}), h.start())
+	h.put("data", "weeks of new rows")
+	h.exit()
+
+	must(t, unix.Mount(disk, dir, "", unix.MS_BIND, ""))
+	if err := h.start(); err == nil || !strings.Contains(err.Error(), api.VolumeHidden) {
+		t.Fatalf("a task on the old disk: %v", err)
+	}
+	h.volume.Data = h.volume.Data.NextLine(occasion) // "volume confirm"
+	h.volume.Identified = false
+	must(t, h.start())
+	h.exit()
+	must(t, h.start())
+}
+
+func TestDataMayMoveToADisk(t *testing.T) {
+	h := newHost(t)
+	h.run()
+	h.exit()
+	must(t, unix.Mount(treetest.Tmpfs(t, "1m"), h.data("data"), "", unix.MS_BIND, ""))
+	t.Cleanup(func() { _ = unix.Unmount(h.data("data"), 0) })
+	h.put("data", "rows")
+	must(t, h.start())
 }

@@ -3,6 +3,7 @@ package volume
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"shoal/internal/api"
 )
@@ -35,6 +36,10 @@ func (a *Agent) mayGiveUp(ctx context.Context, name string, known api.DataIdenti
 }
 
 func (v local) mayGiveUp(known api.DataIdentity) error {
+	// The leader ignores an incomplete replica, so it would never learn of that generation.
+	if strings.HasPrefix(v.name, copyPrefix) && !v.replicaFacts().Complete {
+		return nil
+	}
 	if r, _ := v.record(); known.Misses(r.Data) {
 		return fmt.Errorf("volume %s has data of generation %d, which the cluster does not know yet", v.name, r.Data.Generation)
 	}

@@ -49,6 +49,8 @@ type directory struct {
 type sighting struct {
 	directory
 	hasData bool
+	// wasUnmounted is set if the volume has ever been found without its disk.
+	wasUnmounted bool
 }
 
 // loss returns why a directory no longer has the data that the record describes; "" if it has.
@@ -59,6 +61,8 @@ func (r record) loss(now sighting) string {
 	switch {
 	case r.Directory.Mounted && !now.Mounted:
 		return api.VolumeUnmounted
+	case now.wasUnmounted && now.Mounted && !r.Directory.Mounted && r.Directory != directory{}:
+		return api.VolumeHidden // a user has continued without the disk, and a later boot has mounted it
 	case now.hasData || !r.HadData:
 		return ""
 	case now.directory != r.Directory:
@@ -105,7 +109,7 @@ func (r *record) exited(containerID string) {
 
 // look returns the present state of the volume's directory.
 func (v local) look() sighting {
-	now := sighting{hasData: v.hasData() && !isNewFileSystem(v.Dir)}
+	now := sighting{hasData: v.hasData() && !isNewFileSystem(v.Dir), wasUnmounted: exists(v.beside(unmountedFile))}
 	var own, parent unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, v.Dir, 0, unix.STATX_INO|unix.STATX_BTIME, &own) != nil {
 		return now
@@ -177,6 +181,9 @@ func (v local) observe(change func(*record)) (r record, loss string) {
 		}
 		loss = r.see(v.look())
 	})
+	if loss == api.VolumeUnmounted && !exists(v.beside(unmountedFile)) {
+		_ = atomicfile.Write(v.beside(unmountedFile), nil, 0o600) // the next look tries again
+	}
 	return r, loss
 }
 

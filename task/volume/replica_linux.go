@@ -81,8 +81,8 @@ func (a *Agent) replicaFor(ctx context.Context, o offer) (local, error) {
 		return replica, err
 	}
 	r, _ := replica.record()
-	unrelated := !r.Data.IsUnset() && !r.Data.Related(o.Data)
-	if !o.Data.IsUnset() && (unrelated || r.Data.Line != o.Data.Line) && replica.wasComplete() {
+	unknown := !r.Data.IsUnset() && (!r.Data.Related(o.Data) || o.Data.Misses(r.Data))
+	if !o.Data.IsUnset() && (unknown || r.Data.Line != o.Data.Line) && replica.wasComplete() {
 		if err := a.clearReplica(ctx, replica, v, "a volume replica from before the volume got other data"); err != nil {
 			return replica, err
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"shoal/internal/api"
+	"shoal/task/volume/mirror"
 	"shoal/task/volume/tree/treetest"
 )
 
@@ -141,5 +142,24 @@ func TestUnknownDataIsNotGivenUp(t *testing.T) {
 			t.Errorf("%s: %v", kind, err)
 		}
 		must(t, runOn(t, a, job, api.JobVolume{Name: "a", Data: newer.Next(occasion)}))
+	}
+}
+
+// TestIncompleteReplicaOfUnknownDataIsGivenUp: the leader only learns the generations of complete replicas.
+func TestIncompleteReplicaOfUnknownDataIsGivenUp(t *testing.T) {
+	a, e := newAgent(t)
+	recorded := api.DataIdentity{}.Next(occasion)
+	e.putCopy("a", "v1", "newer")
+	replica, _, err := a.find(t.Context(), copyPrefix+"a")
+	must(t, err, replica.replicated(record{Data: recorded.Next(occasion)}))
+	drop := func() error {
+		return runOn(t, a, api.VolumeJob{Kind: api.JobDropCopy}, api.JobVolume{Name: "a", Data: recorded})
+	}
+	if drop() == nil {
+		t.Fatal("a complete replica of unknown data was dropped")
+	}
+	must(t, mirror.Release(replica.Dir), drop())
+	if trash := trashOf(t, a); len(trash) != 1 || e.text(trash[0].Name) != "newer" {
+		t.Errorf("the trash has %+v", trash)
 	}
 }

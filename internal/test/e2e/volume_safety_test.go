@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -50,7 +51,13 @@ func TestVolumeSafety(t *testing.T) {
 	db.must(os.Mkdir(dir, 0o755))
 	testbed.Must(t, m.Shoal("service", "start", "--detach", "shop_db"))
 	volumeIs(t, m, "shop_data", func(s api.VolumeStatus) bool { return s.State == api.VolumeStateMissing })
-	contains(t, m.Shoal("doctor").Stdout, "volume shop_data is gone from its home h2", "replaced by an empty one")
+	testbed.Eventually(t, patience, func() error { // "volume inspect" asks the node, and doctor waits for the leader's record
+		report := m.Shoal("doctor").Stdout
+		if word := missing(report, "volume shop_data is gone from its home h2", "replaced by an empty one"); word != "" {
+			return fmt.Errorf("doctor does not say %q:\n%s", word, report)
+		}
+		return nil
+	})
 	if _, err := os.Stat(volumeFile(b, "shoal-copy.shop_data", "data/big")); err != nil || len(db.starts()) != 1 {
 		t.Fatalf("the replica: %v; starts: %+v", err, db.starts())
 	}

@@ -1,0 +1,171 @@
+package volumes_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/internal/api"
+	"shoal/service/volumeapi"
+)
+
+// TestReplicasOfTwoVolumes: only "data" asks for a replica, and a failover also needs that of "wal".
+func TestReplicasOfTwoVolumes(t *testing.T) {
+	loseData := func(w *world) {
+		w.withCopy([]option{mounts("wal")})
+		w.rest()
+		w.crash("n1")
+		w.empty("n1", "data")
+		w.shows("data", api.VolumeStateMissing, "shoal volume failover --force data")
+	}
+	failsOverLate := func(hasEffect bool) func(*world) {
+		return func(w *world) {
+			loseData(w)
+			w.failJobs(api.JobActivate, hasEffect)
+			w.must(w.failOver("data", "", true))
+			w.never("db")
+			w.failJobs("", false)
+			w.runs("db", "n2")
+			if data, wal := w.volume("data"), w.volume("wal"); data.Notice == "" || data.Outcome.Failed || wal.Home != "n2" {
+				w.t.Errorf("%+v, %+v", data, wal)
+			}
+			w.rest()
+		}
+	}
+	scenarios{
+		"a failover is repeated while the old home lacks data": failsOverLate(false),
+		"a failover whose answer is lost is not given up":      failsOverLate(true),
+		"they outlast a redeployment after a loss": func(w *world) {
+			loseData(w)
+			w.removeService("db")
+			time.Sleep(time.Hour)
+			w.create("db", mounts("wal"), mounts("data"))
+			w.never("db")
+			w.must(w.failOver("data", "", true))
+			w.runs("db", "n2")
+		},
+		"they outlast the service": func(w *world) {
+			w.withCopy([]option{mounts("wal")})
+			w.rest()
+			w.removeService("db")
+			time.Sleep(time.Hour)
+			w.lose("n1")
+			w.create("db", mounts("data", "shoal.copies=2"), mounts("wal"))
+			time.Sleep(time.Hour)
+			w.runs("db", "n2")
+		},
+		"without the service, one volume can move alone": func(w *world) {
+			w.withCopy([]option{mounts("wal")})
+			w.rest()
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.must(w.move("wal", "n3"))
+			w.ends("wal", false, "moved from n1 to n3")
+			w.rest()
+			if data, wal := w.volume("data"), w.volume("wal"); data.Home != "n1" || len(wal.Copies) > 0 {
+				w.t.Errorf("%+v, %+v", data, wal)
+			}
+		},
+		"without the service, they go with the label": func(w *world) {
+			w.withCopy([]option{mounts("wal")})
+			w.rest()
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.must(w.relabel("data", "shoal.copies=1"))
+			w.await("no replica is left", func() bool { return len(w.volume("data").Copies)+len(w.volume("wal").Copies) == 0 })
+		},
+		"a label on the second volume repeats the transfer": func(w *world) {
+			w.withCopy([]option{mounts("wal")})
+			w.rest()
+			w.shrink("wal")
+			triedAt := func() time.Time { return w.volume("data").Copies[0].TriedAt }
+			last := triedAt()
+			w.await("another attempt", func() bool { return !triedAt().Equal(last) })
+			last = triedAt()
+			w.must(w.relabel("wal", "shoal.may-shrink=true"))
+			time.Sleep(time.Minute)
+			if triedAt().Equal(last) {
+				w.t.Error("no transfer a minute after the label")
+			}
+		},
+		"both shrink, and one is restored from the trash": func(w *world) {
+			w.withCopy([]option{mounts("wal")})
+			w.rest()
+			replica := w.held("n2", copyPrefix+"wal")
+			w.empty("n1", "data")
+			w.plant("n1", "data")
+			w.shrink("wal")
+			for _, name := range []string{"data", "wal"} {
+				w.must(volumeapi.Confirm(w.ctx, w.Control, name))
+				time.Sleep(time.Minute)
+			}
+			trash := volumeapi.Trash(w.ctx, w.Control)
+			i := slices.IndexFunc(trash, func(e api.TrashEntry) bool { return e.Volume == "wal" })
+			if i < 0 || !w.held("n2", trash[i].Name).includes(replica) {
+				w.t.Fatalf("the trash does not have the replica: %+v", trash)
+			}
+		},
+	}.run(t)
+}
+
+// shrink gives a volume on n1 far less data, and lets its replica refuse that for three days.
+func (w *world) shrink(name string) {
+	w.empty("n1", name)
+	w.plant("n1", name)
+	time.Sleep(72 * time.Hour)
+}
+
+func TestStaleReplicaIsNotPromotedAutomatically(t *testing.T) {
+	staysOnN1 := func(w *world, reason string) {
+		w.t.Helper()
+		time.Sleep(time.Hour)
+		w.shows("data", "down", reason, "no automatic failover")
+	}
+	scenarios{
+		"after another error of the transfer": func(w *world) {
+			w.withCopy(nil)
+			w.shrink("data")
+			w.failJobs(api.JobSend, false)
+			time.Sleep(time.Hour)
+			w.lose("n1")
+			staysOnN1(w, "the volume shrank")
+		},
+		"after a restore of the cluster": func(w *world) {
+			w.withCopy(nil)
+			w.shrink("data")
+			w.lose("n1")
+			time.Sleep(time.Minute)
+			// A node records when a transfer began, and the leader when its data was read.
+			w.locked(func() {
+				replica := w.nodes["n2"].dirs[copyPrefix+"data"]
+				replica.at = replica.at.Add(-time.Millisecond)
+			})
+			w.restoreCluster(w.saveCluster())
+			staysOnN1(w, "the volume shrank")
+		},
+		"while a much newer one is down": func(w *world) {
+			w.deploy("db", "n1", mounts("data", "shoal.copies=3"))
+			w.rest()
+			w.lose("n2")
+			time.Sleep(72 * time.Hour)
+			w.lose("n1")
+			w.crash("n1")
+			w.lose("n3")
+			newest := w.held("n3", copyPrefix+"data")
+			time.Sleep(time.Minute)
+			w.reconnect("n2")
+			staysOnN1(w, "node n3 has a much newer volume replica")
+
+			w.must(w.failOver("data", "", false))
+			w.runs("db", "n2")
+			if notice := w.volume("data").Notice; !strings.Contains(notice, "the newer volume replica on n3 goes to the trash") {
+				w.t.Errorf("notice: %s", notice)
+			}
+			w.reconnect("n3")
+			if entry := w.onlyInTrash(); w.held("n3", entry.Name) != newest {
+				w.t.Errorf("the trash does not have the newer replica: %+v", entry)
+			}
+		},
+	}.run(t)
+}
