@@ -181,6 +181,9 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 		switch {
 		case survey.LossAtHome(u, here) != "" && (here.Exists || here.Lost != ""):
 			return refuse("%s", survey.DescribeLoss(u, survey.LossAtHome(u, here)))
+		case !u.Created && !here.HasData:
+			return refuse("volume %s has no data yet, so there is nothing to move: \"shoal volume update --force --home %s %[1]s\" gives it another home",
+				u.Name, survey.NodeName(to))
 		case !here.Exists || !u.Created:
 			return refuse("node %s does not have volume %s, so there is nothing to move", survey.NodeName(from), u.Name)
 		case len(here.Others) > 0:

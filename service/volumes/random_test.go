@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -176,7 +177,9 @@ func (c *chaos) end() {
 		data, log := w.volume("data"), w.volume("log")
 		idle := data.Operation == nil && log.Operation == nil
 		if idle && data.Home != log.Home {
-			_ = w.move("log", data.Home)
+			if err := w.move("log", data.Home); err != nil && strings.Contains(err.Error(), "gives it another home") {
+				_ = w.setHome("log", data.Home, true)
+			}
 		}
 		return idle && data.Home == log.Home
 	})

@@ -84,7 +84,7 @@ func (w *world) leftover(u *volumes.Use) string {
 		listed := func(aside string) bool {
 			return slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == id && h.Aside == aside })
 		}
-		if copied && n.dirs[copyPrefix+u.Name] == nil {
+		if copied && u.Created && n.dirs[copyPrefix+u.Name] == nil {
 			return id + " lacks its copy of " + u.Name
 		}
 		for name, d := range n.dirs {
