@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -24,14 +25,25 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := app().RunContext(ctx, os.Args)
 	stop()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) { // a command on a host failed and has printed its error
-		os.Exit(exit.ExitCode())
+	os.Exit(report(os.Stderr, err))
+}
+
+// exitCode is the result of a command that "testbed exec" ran. That command has printed its own error.
+type exitCode int
+
+func (c exitCode) Error() string { return fmt.Sprintf("exit status %d", int(c)) }
+
+// report prints an error and returns the exit code for it.
+func report(w io.Writer, err error) int {
+	var code exitCode
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &code):
+		return int(code)
 	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "testbed:", err)
-		os.Exit(1)
-	}
+	fmt.Fprintln(w, "testbed:", err)
+	return 1
 }
 
 func app() *cli.App {
@@ -113,7 +125,38 @@ func control(name, usage string, actions map[string]action) *cli.Command {
 	}
 }
 
+// checkCheckout fails if the test images cannot be built in the current directory.
+func checkCheckout(ctx context.Context) error {
+	out, err := exec.CommandContext(ctx, "go", "list", "-m").Output()
+	if errors.Is(err, exec.ErrNotFound) {
+		return fmt.Errorf("cannot build the test images: %w; install Go, or use --images=false", err)
+	}
+	if err == nil && slices.Contains(strings.Fields(string(out)), "shoal") {
+		return nil
+	}
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
+		return fmt.Errorf("cannot build the test images: go list -m: %s", strings.TrimSpace(string(exit.Stderr)))
+	}
+	if err != nil {
+		return fmt.Errorf("cannot build the test images: go list -m: %w", err)
+	}
+	return errors.New("cannot build the test images: the current directory is not in a checkout of shoal; " +
+		"run this command there, or use --images=false")
+}
+
 func up(c *cli.Context) error {
+	// Check before anything is created, so that a mistake leaves no half-made bed.
+	if c.Bool("images") {
+		if err := checkCheckout(c.Context); err != nil {
+			return err
+		}
+	}
+	if c.Bool("daemon") {
+		if _, err := os.Stat(c.String("shoal")); err != nil {
+			return fmt.Errorf("cannot find the shoal binary: %w; run \"make build\", or give its path with --shoal", err)
+		}
+	}
 	config := zap.NewDevelopmentConfig()
 	config.Level.SetLevel(zap.InfoLevel) // debug messages are for failed tests
 	log, err := config.Build()
@@ -195,7 +238,12 @@ func execute(c *cli.Context) error {
 	if err := host.StartOn(cmd); err != nil {
 		return err
 	}
-	return cmd.Wait()
+	err = cmd.Wait()
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
+		return exitCode(exit.ExitCode())
+	}
+	return err
 }
 
 func logs(c *cli.Context) error {
