@@ -1,29 +1,65 @@
 package membership
 
 import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"filippo.io/age"
 	"github.com/containerd/errdefs"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"shoal/cluster"
 	"shoal/cluster/gossip"
+	"shoal/cluster/nodenet"
 	"shoal/cluster/seal"
+	"shoal/cluster/store"
+	"shoal/internal/api"
+	"shoal/internal/backup"
 	"shoal/internal/test/datadir"
 )
+
+// recordings lists what the directories in testdata/releases must have, so that none is lost or replaced
+// with a poorer one unnoticed.
+var recordings = map[string]struct {
+	format int        // in node.json; early releases wrote none
+	backup bool       // there is a cluster backup
+	kinds  []api.Kind // besides commonKinds
+}{
+	"b284747": {},
+	"b2b630e": {format: 1},
+	"ba1d5a1": {format: 1},
+	"9903287": {format: 1},
+	"51ccca4": {format: 1, backup: true},
+	"fffd74c": {format: 2, backup: true, kinds: []api.Kind{
+		api.KindVolume, api.KindToken, api.KindRole, api.KindQuota, api.KindPolicy, api.KindReceiver,
+		api.KindGitStack, api.KindHook, api.KindStackPreview, api.KindAuditBlock,
+	}},
+	"fffd74c-wireguard": {format: 3, backup: true},
+}
+
+// commonKinds are the kinds of objects in every recording.
+var commonKinds = []api.Kind{
+	api.KindCluster, api.KindNode, api.KindService, api.KindRevision, api.KindTask, api.KindNetwork,
+	api.KindSecret, api.KindConfig, api.KindChunk, api.KindContainerAttachment,
+}
 
 // TestEarlierReleases reads the manager files of earlier releases and checks that
 // everything is as it was. datadir.TestRecord says how to add a release.
 func TestEarlierReleases(t *testing.T) {
 	releases, err := filepath.Glob("testdata/releases/*")
-	if err != nil || len(releases) == 0 {
-		t.Fatalf("no releases: %v", err)
+	if err != nil || len(releases) != len(recordings) {
+		t.Fatalf("found the directories %v (%v), but %d recordings are listed", releases, err, len(recordings))
 	}
-	for _, release := range releases {
-		t.Run(filepath.Base(release), func(t *testing.T) {
+	for name, recording := range recordings {
+		t.Run(name, func(t *testing.T) {
+			release := filepath.Join("testdata/releases", name)
 			text := func(name string) string {
 				raw, err := os.ReadFile(filepath.Join(release, name))
 				if err != nil {
@@ -39,6 +75,13 @@ func TestEarlierReleases(t *testing.T) {
 			id, ok, err := loadIdentity(dir)
 			if err != nil || !ok {
 				t.Fatalf("node.json: %v, %v", ok, err)
+			}
+			if id.Format != recording.format {
+				t.Errorf("format %d, want %d", id.Format, recording.format)
+			}
+			readsWhole(t, filepath.Join(dir, identityFile), new(Identity))
+			if recording.format == underlayFormat {
+				checkWireGuardFiles(t, dir, id, text("objects"))
 			}
 			l := &nodeLoop{Node: &Node{dir: dir}}
 			plan, err := l.openKeys(id)
@@ -61,16 +104,136 @@ func TestEarlierReleases(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if len(got) != len(want) {
-				t.Errorf("%d objects instead of %d", len(got), len(want))
-			}
-			for i := range min(len(got), len(want)) {
-				if got[i] != want[i] {
-					t.Errorf("object %d is\n%s\ninstead of\n%s", i, got[i], want[i])
-				}
-			}
+			sameObjects(t, got, want)
+			hasKinds(t, got, recording.kinds)
 		})
 	}
+}
+
+// hasKinds checks that there is an object of each common kind, and of some more.
+func hasKinds(t *testing.T, objects []string, more []api.Kind) {
+	t.Helper()
+	for _, kind := range slices.Concat(commonKinds, more) {
+		prefix := fmt.Sprintf(`{"Kind":%q,`, kind)
+		if !slices.ContainsFunc(objects, func(line string) bool { return strings.HasPrefix(line, prefix) }) {
+			t.Errorf("there is no object of kind %s", kind)
+		}
+	}
+}
+
+// sameObjects compares two lists with one object in each line.
+func sameObjects(t *testing.T, got, want []string) {
+	t.Helper()
+	if len(got) != len(want) {
+		t.Errorf("%d objects instead of %d", len(got), len(want))
+	}
+	for i := range min(len(got), len(want)) {
+		if got[i] != want[i] {
+			t.Errorf("object %d is\n%s\ninstead of\n%s", i, got[i], want[i])
+		}
+	}
+}
+
+// readsWhole decodes a JSON file, and fails the test if the file has a field that the type does not have.
+func readsWhole(t *testing.T, path string, into any) {
+	t.Helper()
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	decoder := json.NewDecoder(bytes.NewReader(raw))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(into); err != nil {
+		t.Fatalf("%s: %v", filepath.Base(path), err)
+	}
+}
+
+// checkWireGuardFiles checks the files with which a node brings up its WireGuard network before it reaches
+// a manager. They must agree with node.json and with the cluster's objects.
+func checkWireGuardFiles(t *testing.T, dir string, id Identity, objects string) {
+	t.Helper()
+	var saved nodenet.Saved
+	readsWhole(t, filepath.Join(dir, nodenet.Dir, "peers.json"), &saved)
+	joined := id.Joined()
+	if !joined.Underlay.On() || saved.Underlay != joined.Underlay || saved.Addr != joined.Addr || len(saved.Peers) == 0 {
+		t.Errorf("peers.json has %+v, but node.json has %+v", saved, joined)
+	}
+	raw, err := os.ReadFile(filepath.Join(dir, nodenet.Dir, "key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, err := wgtypes.ParseKey(strings.TrimSpace(string(raw)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(objects, key.PublicKey().String()) {
+		t.Errorf("no node has the WireGuard key %s", key.PublicKey())
+	}
+}
+
+// TestEarlierBackups reads the cluster backups of earlier releases. Written again, their objects must be
+// exactly what the release wrote. TestUpgradeFromStoredData (internal/test/e2e) restores them on a host.
+func TestEarlierBackups(t *testing.T) {
+	for name, recording := range recordings {
+		if !recording.backup {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			header, saved := openBackup(t, filepath.Join("testdata/releases", name, "cluster.backup"))
+			state := store.New()
+			if err := state.Restore(bytes.NewReader(saved)); err != nil {
+				t.Fatal(err)
+			}
+			if got := state.View().Cluster().ID; got != header.ClusterID {
+				t.Errorf("the state is of cluster %s, the header of %s", got, header.ClusterID)
+			}
+			var again strings.Builder
+			if _, err := state.View().WriteTo(&again); err != nil {
+				t.Fatal(err)
+			}
+			got, want := objectLines(again.String()), objectLines(string(saved))
+			if recording.format < 2 { // these releases also wrote the fields with zero values
+				var err error
+				if got, err = datadir.Lines(state.View()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			sameObjects(t, got, want)
+			hasKinds(t, got, recording.kinds)
+		})
+	}
+}
+
+// objectLines returns the lines of a snapshot without its header and its end.
+func objectLines(snapshot string) []string {
+	lines := strings.Split(strings.TrimSpace(snapshot), "\n")
+	return lines[1 : len(lines)-1]
+}
+
+// openBackup decrypts a recorded cluster backup, and returns its header and its state.
+func openBackup(t *testing.T, path string) (header backup.Header, state []byte) {
+	t.Helper()
+	sealed, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	passphrase, err := age.NewScryptIdentity(datadir.Passphrase)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain, err := age.Decrypt(bytes.NewReader(sealed), passphrase)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = backup.Read(plain, func(h backup.Header, r io.Reader) (err error) {
+		header = h
+		state, err = io.ReadAll(r)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return header, state
 }
 
 // TestLogIsMoved reads managers' files whose raft log a killed daemon had begun to copy into the new

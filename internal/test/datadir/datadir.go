@@ -16,6 +16,9 @@ import (
 	"shoal/internal/api"
 )
 
+// Passphrase opens the cluster backups that TestRecord has saved.
+const Passphrase = "long enough for a test"
+
 // Objects returns the cluster's objects as stored in the manager's newest
 // snapshot and the raft log after it, one line of JSON each, in a fixed order.
 // The key is "" if the cluster does not use autolock. The daemon must have
@@ -45,8 +48,13 @@ func Objects(dir, unlockKey string) ([]string, error) {
 	if err := cluster.NewRaft(cluster.RaftConfig{Dir: cluster.RaftDir(dir), Key: key}).LoadFromDisk(state); err != nil {
 		return nil, err
 	}
+	return Lines(state.View())
+}
+
+// Lines returns the objects of a state, one line of JSON each, in a fixed order.
+func Lines(v *store.View) ([]string, error) {
 	var lines []string
-	for o := range state.View().Objects() {
+	for o := range v.Objects() {
 		line, err := json.Marshal(struct { // with the zero fields, which snapshots lack
 			Kind   api.Kind
 			Object api.Object

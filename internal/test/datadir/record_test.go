@@ -1,73 +1,198 @@
 package datadir
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"shoal/internal/api"
+	"shoal/internal/test/gitserver"
 	"shoal/internal/test/testbed"
 )
 
-// TestRecord records the data directory of a release for TestEarlierReleases of
-// cluster/membership, with an object of every kind that a manager stores:
+// TestRecord records a manager's data directory and a cluster backup, for TestEarlierReleases and
+// TestEarlierBackups (cluster/membership) and TestUpgradeFromStoredData (internal/test/e2e). It writes
+// the directories VERSION and VERSION-wireguard:
 //
 //	make build && SHOAL_BIN=$PWD/bin/shoal SHOAL_RECORD=$PWD/cluster/membership/testdata/releases/VERSION go test -run TestRecord ./internal/test/datadir
+//
+// Run it in a checkout of the release. If the release has an older version of this package, copy the
+// package there first. The file "objects" must come from the release's own code: if later code wrote it,
+// a field that this code has lost would be missing on both sides of the comparison.
 func TestRecord(t *testing.T) {
 	into := os.Getenv("SHOAL_RECORD")
 	if into == "" {
 		t.Skip("records the data directory of a release into $SHOAL_RECORD")
 	}
-	h := testbed.Start(t, 1).Host(0)
-	shoal := func(args ...string) string {
-		t.Helper()
-		return strings.TrimSpace(testbed.Must(t, h.Shoal(args...)))
+	t.Run("plain", func(t *testing.T) {
+		r := newRecorder(t)
+		r.addServices()
+		r.addVolume()
+		r.addGitStack()
+		r.addAccessControl()
+		r.save(into)
+	})
+	// WireGuard changes only the nodes and the cluster, so this recording leaves out the rest to stay small.
+	t.Run("wireguard", func(t *testing.T) {
+		r := newRecorder(t, "--wireguard")
+		r.addServices()
+		r.save(into + "-wireguard")
+	})
+}
+
+// recorder fills a cluster of the manager h1 and the worker h2. Everything that the cluster connects to
+// has a loopback address, because tests start daemons with the recorded data.
+type recorder struct {
+	t       *testing.T
+	manager *testbed.Host
+}
+
+func newRecorder(t *testing.T, initFlags ...string) *recorder {
+	bed := testbed.Start(t, 2)
+	r := &recorder{t: t, manager: bed.Host(0)}
+	r.shoal(append([]string{"swarm", "init", "--autolock"}, initFlags...)...)
+	r.shoal("swarm", "update", "--snapshot-interval", "20")
+	token := r.shoal("swarm", "join-token", "-q", "worker")
+	testbed.Must(t, bed.Host(1).Shoal("swarm", "join", "--token", token, r.manager.IP.String()+":2377"))
+	r.shoal("node", "update", "--label-add", "zone=a", "h1")
+	return r
+}
+
+func (r *recorder) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
 	}
-	from := func(content string, args ...string) {
-		t.Helper()
-		testbed.Must(t, h.RunInput(t.Context(), strings.NewReader(content), append([]string{"shoal"}, args...)...))
+}
+
+func (r *recorder) shoal(args ...string) string {
+	r.t.Helper()
+	return r.pipe("", args...)
+}
+
+func (r *recorder) pipe(input string, args ...string) string {
+	r.t.Helper()
+	argv := append([]string{r.manager.ShoalBinary()}, args...)
+	return strings.TrimSpace(testbed.Must(r.t, r.manager.RunInput(r.t.Context(), strings.NewReader(input), argv...)))
+}
+
+// file writes a file on the manager and returns its path there. The path is the same in each recording.
+func (r *recorder) file(name, content string) string {
+	r.t.Helper()
+	path := "/run/" + name
+	r.must(os.WriteFile(filepath.Join(r.manager.Dir(), path), []byte(content), 0o600))
+	return path
+}
+
+func (r *recorder) addServices() {
+	r.shoal("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.77.0.0/24", "--label", "a=b", "back")
+	r.pipe("first", "secret", "create", "password", "-")
+	r.pipe("settings", "config", "create", "--label", "a=b", "settings", "-")
+	r.shoal("service", "create", "--name", "web", "--replicas", "2", "--publish", "8080:80", "--network", "back",
+		"--no-resolve-image", "--update-monitor", "300ms", "--constraint", "node.labels.zone==a",
+		"--secret", "password", "--config", "source=settings,target=/settings",
+		"--env", "A=1", "--label", "a=b", "--limit-memory", "64M", testbed.WebV1)
+	r.pipe("second", "secret", "update", "password", "-")
+	r.shoal("service", "update", "--no-resolve-image", "--image", testbed.WebV2, "web")
+	r.shoal("service", "create", "--name", "everywhere", "--mode", "global", "--no-resolve-image", "--update-monitor", "300ms", testbed.WebV1)
+	r.shoal("service", "create", "--name", "once", "--mode", "replicated-job", "--no-resolve-image", testbed.WebV1, "sleep", "1")
+	testbed.Must(r.t, r.manager.Docker("run", "-d", "--name", "aside", "--network", "back", testbed.WebV1))
+}
+
+const shopStack = `
+services:
+  db:
+    image: ` + testbed.WebV1 + `
+    command: [sh, -c, "echo record >/data/file; exec webapp"]
+    environment: [SETTING=%d]
+    volumes: ["data:/data"]
+    deploy:
+      update_config: {monitor: 300ms}
+volumes:
+  data:
+    labels: {shoal.copies: "2"}
+`
+
+// addVolume adds a stack with two releases. Its volume has a home node, a replica and a backup schedule.
+func (r *recorder) addVolume() {
+	r.shoal("node", "update", "--availability", "pause", "h2") // so that h1 becomes the home node
+	for release := range 2 {
+		r.shoal("stack", "deploy", "--resolve-image", "never", "-c", r.file("shop.yml", fmt.Sprintf(shopStack, release)), "shop")
 	}
-	shoal("swarm", "init", "--autolock")
-	shoal("swarm", "update", "--snapshot-interval", "20")
-	shoal("node", "update", "--label-add", "zone=a", "h1")
-	shoal("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.77.0.0/24", "--label", "a=b", "back")
-	from("first", "secret", "create", "password", "-")
-	from("settings", "config", "create", "--label", "a=b", "settings", "-")
-	shoal("service", "create", "--name", "web", "--replicas", "2", "--publish", "8080:80", "--network", "back", "--no-resolve-image", "--update-monitor", "300ms",
-		"--secret", "password", "--config", "source=settings,target=/settings", "--env", "A=1", "--label", "a=b", "--limit-memory", "64M", testbed.WebV1)
-	from("second", "secret", "update", "password", "-")
-	shoal("service", "update", "--no-resolve-image", "--image", testbed.WebV2, "web")
-	shoal("service", "create", "--name", "everywhere", "--mode", "global", "--no-resolve-image", "--update-monitor", "300ms", testbed.WebV1)
-	shoal("service", "create", "--name", "once", "--mode", "replicated-job", "--no-resolve-image", testbed.WebV1, "sleep", "1")
-	testbed.Must(t, h.Docker("run", "-d", "--name", "aside", "--network", "back", testbed.WebV1))
-	testbed.Eventually(t, time.Minute, func() error {
-		found, err := filepath.Glob(filepath.Join(h.DataDir(), "raft", "snapshots", "*.snap"))
+	r.shoal("node", "update", "--availability", "active", "h2")
+	testbed.Eventually(r.t, 3*time.Minute, func() error {
+		text := r.shoal("volume", "inspect", "--format", "{{json .}}", "shop_data")
+		var status api.VolumeStatus
+		r.must(json.Unmarshal([]byte(text), &status))
+		if len(status.Copies) != 1 || status.Copies[0].At.IsZero() {
+			return fmt.Errorf("the volume has no replica: %s", text)
+		}
+		return nil
+	})
+	r.must(os.Mkdir(filepath.Join(r.manager.Dir(), "var/lib/backups"), 0o700))
+	r.shoal("volume", "backup", "--passphrase-file", r.file("passphrase", Passphrase+"\n"),
+		"--every", "1d", "--keep", "14", "--verify", "shop_data", "/var/lib/backups")
+}
+
+const blogStack = `{services: {web: {image: "` + testbed.WebV1 + `", deploy: {replicas: 0}}}}`
+
+// addGitStack adds a stack that is deployed from git, with a webhook and a preview.
+func (r *recorder) addGitStack() {
+	listener, err := r.manager.Listen("tcp", "127.0.0.1:8000")
+	r.must(err)
+	repo := gitserver.New(r.t)
+	url := "http://127.0.0.1:8000" + repo.ServeHTTP(listener)
+	repo.Commit("Open the blog", "compose.yml", blogStack)
+	r.pipe(gitserver.Token, "secret", "create", "git", "-")
+	r.shoal("stack", "deploy", "--git", url, "--git-secret", "git", "--resolve-image", "never", "blog")
+	r.shoal("swarm", "update", "--ui", "ops.test")
+	r.shoal("hook", "create", "--stack", "blog")
+	r.shoal("stack", "deploy", "--preview", "draft", "--resolve-image", "never", "-c", r.file("blog.yml", blogStack), "blog")
+}
+
+// addAccessControl adds tokens, a role, a quota and a policy, and receivers of alerts and of the audit log.
+func (r *recorder) addAccessControl() {
+	r.shoal("role", "set", "operators", r.file("role.yml", `{rules: [{verbs: [read, update], kinds: [service], stacks: [shop]}]}`))
+	r.shoal("token", "create", "--role", "operators", "operator")
+	r.shoal("token", "create", "--role", "deploy", "--stack", "shop", "--allow", "secret:password", "ci")
+	r.shoal("swarm", "join-token", "worker", "--ttl", "24h", "--label", "pool=spot")
+	r.shoal("quota", "set", "shop", "--tasks", "10", "--ports", "8000-8099")
+	r.shoal("policy", "set", "limits", "--mode", "warn", "--require", "spec.TaskTemplate.Resources.Limits.MemoryBytes > 0")
+	r.shoal("notify", "add", "--no-test", "--title", "production", "--secret-file", r.file("key", "signing key"),
+		"webhook", "http://127.0.0.1:9/alerts")
+	r.shoal("swarm", "update", "--audit-to", "file:///run/audit.log")
+}
+
+// save writes the recording into a directory.
+func (r *recorder) save(into string) {
+	testbed.Eventually(r.t, time.Minute, func() error {
+		found, err := filepath.Glob(filepath.Join(r.manager.DataDir(), "raft", "snapshots", "*.snap"))
 		if err == nil && len(found) == 0 {
 			err = errors.New("no snapshot yet")
 		}
 		return err
 	})
-	shoal("service", "scale", "web=3") // newer than the snapshot
-	key := shoal("swarm", "unlock-key", "-q")
-	if err := h.StopShoal(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	r.shoal("service", "scale", "web=3") // newer than the snapshot
+	r.shoal("backup", "save", "--passphrase-file", r.file("passphrase", Passphrase+"\n"), "/run/cluster.backup")
+	backup, err := os.ReadFile(filepath.Join(r.manager.Dir(), "run/cluster.backup"))
+	r.must(err)
+	key := r.shoal("swarm", "unlock-key", "-q")
+	r.must(r.manager.StopShoal(r.t.Context()))
 
-	objects, err := Objects(h.DataDir(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(into, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := Pack(h.DataDir(), filepath.Join(into, "data.tar.gz")); err != nil {
-		t.Fatal(err)
-	}
-	for name, text := range map[string]string{"unlock-key": key, "objects": strings.Join(objects, "\n")} {
-		if err := os.WriteFile(filepath.Join(into, name), []byte(text+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+	objects, err := Objects(r.manager.DataDir(), key)
+	r.must(err)
+	r.must(os.MkdirAll(into, 0o755))
+	r.must(Pack(r.manager.DataDir(), filepath.Join(into, "data.tar.gz")))
+	for name, content := range map[string]string{
+		"unlock-key":     key + "\n",
+		"objects":        strings.Join(objects, "\n") + "\n",
+		"cluster.backup": string(backup),
+	} {
+		r.must(os.WriteFile(filepath.Join(into, name), []byte(content), 0o644))
 	}
 }
