@@ -24,13 +24,16 @@ volumes:
   data:
 `
 
-// TestReleasesUnderFaults has a manager of the last release join a cluster with releases, and lead it. After its
+// releasedWithoutPreviews is the commit of the last release that knows neither releases of stacks nor previews.
+const releasedWithoutPreviews = "51ccca41d678ff2768f9f21e56f0a7bcd2717e3c"
+
+// TestReleasesUnderFaults has a manager of release 51ccca4 join a cluster with releases, and lead it. After its
 // upgrade, a token of the stack deploys a preview, which must end although the leader is lost.
 func TestReleasesUnderFaults(t *testing.T) {
 	if rounds(t, 0) == 0 {
-		t.Skip("two minutes, with the last release: set " + soakEnv)
+		t.Skip("two minutes, with release 51ccca4: set " + soakEnv)
 	}
-	before, now := buildReleased(t), testbed.Binary(t)
+	before, now := buildCommit(t, releasedWithoutPreviews), testbed.Binary(t)
 	bed := testbed.Start(t, 3)
 	h, old := bed.Host(0), bed.Host(2)
 	u := &upgrade{hosts: bed.Hosts(), managers: bed.Hosts()}
@@ -62,12 +65,12 @@ func TestReleasesUnderFaults(t *testing.T) {
 
 	for i := 0; leaderAmong(t, bed.Hosts()) != old; i++ {
 		if i == 20 {
-			t.Fatal("the last release never led")
+			t.Fatal("release 51ccca4 never led")
 		}
 		u.restart(t, now, leaderAmong(t, bed.Hosts()))
 	}
 	if got := testbed.Must(t, h.Shoal("config", "ls", "-q")); got != "" {
-		t.Errorf("the last release shows the configs %s", got)
+		t.Errorf("release 51ccca4 shows the configs %s", got)
 	}
 	with("VERSION=unrecorded")
 	s.deploy(t, 0, "stack.yml", "shop")

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -17,14 +15,10 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// released is the commit of the last release. Its nodes must work with those of
-// this version in one cluster.
-const released = "51ccca41d678ff2768f9f21e56f0a7bcd2717e3c"
-
 // TestUpgrade upgrades a cluster from the last release to this version, node by
 // node, managers first. Then the worker and a manager go back, and are upgraded again.
 // No request may fail, no container may be affected, and in each mixture of versions
-// user operations must work.
+// user operations must work, with the clients of both versions.
 func TestUpgrade(t *testing.T) {
 	before, now := buildReleased(t), testbed.Binary(t)
 	bed := swarmOf(t, 3, 1, testbed.WithBinary(before))
@@ -40,6 +34,8 @@ func TestUpgrade(t *testing.T) {
 		quiet(t, h, `ERROR\tcluster\.(port\.)?raft\t`, writtenByNewer) // the first while managers restart
 		flows = append(flows, startFlow(t, bed.Client(), url(h, "8080")))
 	}
+	served(t, bed.Client(), byIPv6(url(worker, "8080")), 4)
+	flows = append(flows, startFlow(t, bed.Client(), byIPv6(url(worker, "8080"))))
 
 	old := leaderAmong(t, managers)
 	followers := slices.DeleteFunc(slices.Clone(managers), func(h *testbed.Host) bool { return h == old })
@@ -48,6 +44,7 @@ func TestUpgrade(t *testing.T) {
 	if leaderAmong(t, managers) != old {
 		t.Error("the leader changed while a follower was upgraded")
 	}
+	t.Run("new client with old daemon", func(t *testing.T) { useClient(t, now, old, "new") })
 	// The new version must also lead managers of the last release. A leader that stops hands over
 	// to one of the others.
 	for i := 0; leaderAmong(t, managers) != first; i++ {
@@ -56,6 +53,9 @@ func TestUpgrade(t *testing.T) {
 		}
 		u.restart(t, before, leaderAmong(t, managers))
 	}
+	t.Run("old client with new daemon", func(t *testing.T) { useClient(t, before, first, "old") })
+	// A manager of the last release would send alerts to this receiver in the wrong format.
+	refused(t, first.Shoal("notify", "add", "--no-test", "discord", "http://127.0.0.1:9/"), "runs an older version")
 	u.to(t, before, worker)
 	u.to(t, now, followers[1])
 	u.to(t, now, old, worker)
@@ -64,9 +64,13 @@ func TestUpgrade(t *testing.T) {
 	}
 	u.to(t, before, worker)
 	u.to(t, now, worker)
-	t.Run("refused downgrade", func(t *testing.T) { u.refusesDowngrade(t, before, old) })
+	t.Run("refused downgrade", func(t *testing.T) { u.refusesLaterFormat(t, old) })
 
-	// A manager can go back as a worker, and be promoted again.
+	// The data format has not changed, so a manager can go back with its data.
+	u.to(t, before, old)
+	u.to(t, now, old)
+
+	// A manager can also go back as a worker, and be promoted again.
 	u.managers = slices.DeleteFunc(slices.Clone(managers), func(h *testbed.Host) bool { return h == old })
 	testbed.Must(t, first.Shoal("node", "demote", old.Name))
 	u.ready(t)
@@ -79,13 +83,12 @@ func TestUpgrade(t *testing.T) {
 	for _, f := range flows {
 		f.check(t)
 	}
-	t.Run("gets IPv6", func(t *testing.T) { u.getsIPv6(t, bed.Client()) })
 	t.Run("older worker joins", func(t *testing.T) { u.olderWorkerJoins(t, before, worker) })
+	t.Run("moves to WireGuard", func(t *testing.T) { u.movesToWireGuard(t, bed.Client(), worker) })
 	u.sameOnDisk(t) // stops the daemons
 }
 
-// olderWorkerJoins has the last release join with an additional token. Beside it, the cluster cannot move to a
-// WireGuard network.
+// olderWorkerJoins has the last release join with an additional token.
 func (u *upgrade) olderWorkerJoins(t *testing.T, before string, h *testbed.Host) {
 	m := u.managers[0]
 	u.restart(t, before, h)
@@ -97,31 +100,23 @@ func (u *upgrade) olderWorkerJoins(t *testing.T, before string, h *testbed.Host)
 	if got := strings.TrimSpace(testbed.Must(t, m.Shoal("node", "ls", "--filter", "node.label=pool=spot", "--format", "{{.Hostname}}"))); got != h.Name {
 		t.Errorf("nodes with the token's label: %q, want %s", got, h.Name)
 	}
-	refused(t, m.Shoal("swarm", "update", "--wireguard"), "node "+h.Name+" cannot move to a WireGuard network: its shoal is too old")
 }
 
-// getsIPv6 gives published ports IPv6 while tasks without it go on beside the new ones.
-func (u *upgrade) getsIPv6(t *testing.T, client *testbed.Host) {
-	h := u.managers[0]
-	testbed.Must(t, h.Shoal("network", "update", "--ipv6", "ingress"))
-	create(t, h, "--name", "beside", "--mode", "global", "--publish", "8081:80", testbed.WebV1)
-	load := startLoad(t, client, url(h, "8081"))
-	update(t, h, "--force", "web")
-	for _, h := range u.hosts {
-		testbed.Eventually(t, patience, func() error {
-			a, err := client.Get(byIPv6(url(h, "8080")))
-			if err == nil && a.ClientIP() != client.IPv6().String() {
-				err = fmt.Errorf("a task saw %s", a.ClientIP())
-			}
-			return err
-		})
-	}
+// movesToWireGuard moves the cluster to a WireGuard network while a worker runs the last release. The worker
+// is then upgraded with its data in format 3.
+func (u *upgrade) movesToWireGuard(t *testing.T, client, older *testbed.Host) {
+	m := u.managers[0]
+	create(t, m, "--name", "far", "--constraint", "node.hostname=="+older.Name, "--publish", "8081:80", testbed.WebV1)
+	served(t, client, url(m, "8081"), 1)
+	far, load := mustLive(t, older, "far"), startLoad(t, client, url(m, "8081"))
+	contains(t, testbed.Must(t, m.Shoal("swarm", "update", "--wireguard")), older.Name+" has moved", "connected by WireGuard")
+	u.ready(t)
+	u.restart(t, m.ShoalBinary(), older)
 	load.unharmed(t)
+	untouched(t, older, "far", far)
+	update(t, m, "--force", "far") // the worker has a session again
+	served(t, client, url(m, "8081"), 1)
 }
-
-// newFields matches fields of nodes and tasks that the last release does not know.
-// A manager that has run it lacks them until the node reports to another leader.
-var newFields = regexp.MustCompile(`,"(Ranges|Features|HostAddrs|HeldAddrs|MustListen)":\[[^]]*\]|,"(Listening|Second)":\{[^}]*\}`)
 
 type upgrade struct {
 	hosts, managers []*testbed.Host
@@ -226,14 +221,28 @@ func (u *upgrade) untouched(t *testing.T) {
 // writtenByNewer is what a daemon says of the data of a later release.
 const writtenByNewer = "run the release that wrote it, or a later one"
 
-// refusesDowngrade starts the last release on a manager's data, which has a later format. It must
-// say so and end, and leave everything as it was.
-func (u *upgrade) refusesDowngrade(t *testing.T, before string, h *testbed.Host) {
+// refusesLaterFormat starts this version on a manager's data that claims a later format. The daemon must
+// say so and exit, and leave everything as it was.
+func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	do(t, h.StopShoal)
-	later := testbed.Binary(t)
+	path := filepath.Join(h.DataDir(), "node.json")
+	identity, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Releases before fffd74c refuse a manager's directory only because of this number.
+	const format = `"Format": 2,`
+	if !strings.Contains(string(identity), format) {
+		t.Fatalf("node.json does not have %s: %s", format, identity)
+	}
+	write := func(content string) {
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(strings.Replace(string(identity), format, `"Format": 99,`, 1))
 	was := checksums(t, h)
-	h.Install(before)
 	// It may answer until it has read the file.
 	if err := h.StartShoal(t.Context()); err != nil && !strings.Contains(err.Error(), writtenByNewer) {
 		t.Error(err)
@@ -250,7 +259,7 @@ func (u *upgrade) refusesDowngrade(t *testing.T, before string, h *testbed.Host)
 	if now := checksums(t, h); now != was {
 		t.Errorf("the daemon changed the data that it refused:\n%s\ninstead of\n%s", now, was)
 	}
-	h.Install(later)
+	write(string(identity))
 	do(t, startShoal(h))
 	u.ready(t)
 	u.untouched(t)
@@ -280,9 +289,6 @@ func (u *upgrade) sameOnDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range got {
-			got[i] = newFields.ReplaceAllString(got[i], "")
-		}
 		if want == nil {
 			want = got
 		}
@@ -309,45 +315,4 @@ func leaderAmong(t *testing.T, hosts []*testbed.Host) (leader *testbed.Host) {
 		return fmt.Errorf("nobody leads: %v", got)
 	})
 	return leader
-}
-
-// buildReleased returns the path of the last release's binary: the one that
-// SHOAL_RELEASED_BIN names, or one built from this repository's history.
-func buildReleased(t *testing.T) string {
-	t.Helper()
-	if path := os.Getenv("SHOAL_RELEASED_BIN"); path != "" {
-		return path
-	}
-	return buildCommit(t, released)
-}
-
-// buildCommit returns the path of a binary that is built from a commit in this repository's history.
-func buildCommit(t *testing.T, commit string) string {
-	t.Helper()
-	root := strings.TrimSpace(run(t, "", "go", "list", "-m", "-f", "{{.Dir}}"))
-	if err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
-		t.Skipf("release %s is not in this copy of the source; clone the whole history", commit)
-	}
-	dir := t.TempDir()
-	source, archive, binary := filepath.Join(dir, "source"), filepath.Join(dir, "source.tar"), filepath.Join(dir, "released", "shoal")
-	if err := os.Mkdir(source, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	run(t, root, "git", "archive", "-o", archive, commit)
-	run(t, source, "tar", "-xf", archive)
-	run(t, source, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-o", binary, ".")
-	return binary
-}
-
-func run(t *testing.T, dir string, argv ...string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%s: %v: %s", strings.Join(argv, " "), err, &stderr)
-	}
-	return string(out)
 }

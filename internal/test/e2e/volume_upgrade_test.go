@@ -3,6 +3,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -10,14 +11,12 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// releasedWithVolumes is the commit of the first release that has volumes with a home.
-const releasedWithVolumes = "fffd74c21546f0fbb69d14d3e85c4f7c3cac7728"
-
 // TestVolumeUpgrade: a volume of release fffd74c is replicated and moves in each mixture of versions, and its
-// backup is restored afterwards. An upgrade restarts no task.
+// backup is restored afterwards. An upgrade restarts no task. The client of each version also works with
+// the daemon of the other.
 func TestVolumeUpgrade(t *testing.T) {
 	t.Parallel()
-	before, now := buildCommit(t, releasedWithVolumes), testbed.Binary(t)
+	before, now := buildReleased(t), testbed.Binary(t)
 	bed := swarmOf(t, 1, 1, testbed.WithBinary(before))
 	m, worker := bed.Host(0), bed.Host(1)
 	db := newLedger(t, bed, map[string]string{"shoal.copies": "2", "shoal.copies.every": "1s"})
@@ -46,28 +45,40 @@ func TestVolumeUpgrade(t *testing.T) {
 		replicated()
 		untouched(t, home, "shop_db", running)
 	}
-	move := func(to *testbed.Host) {
+	move := func(client string, to *testbed.Host) {
 		t.Helper()
 		n := len(db.starts())
-		testbed.Must(t, m.Shoal("volume", "move", "--all", "shop_data", to.Name))
+		runClient(t, client, m, "volume", "move", "--all", "shop_data", to.Name)
 		if s := db.started(n); s.node != to.Name {
 			t.Fatalf("after the move to %s: %+v", to.Name, s)
 		}
 		replicated()
 	}
 
+	use := func(client, restored string) {
+		t.Helper()
+		contains(t, runClient(t, client, m, "volume", "ls"), "shop_data", "shop_wal")
+		contains(t, runClient(t, client, m, "volume", "inspect", "shop_data"), worker.Name, target)
+		runClient(t, client, m, "volume", "backup", "shop_data")
+		contains(t, runClient(t, client, m, "volume", "backups", "shop_data"), "1-", "2-")
+		contains(t, runClient(t, client, m, "volume", "restore", "--to", restored, "shop_data"), "backup ")
+	}
+
 	install(now, worker) // the leader is the older one
-	move(m)
-	move(worker)
+	move(before, m)
+	move(now, worker)
+	use(now, "by-new-client")
 	install(before, worker)
 	install(now, m) // the worker is the older one
-	move(m)
-	move(worker)
+	move(now, m)
+	move(before, worker)
+	use(before, "by-old-client")
 	install(now, worker)
 	db.lostNothing()
 	testbed.Eventually(t, patience, func() error {
 		_, err := os.Stat(volumeFile(worker, "shop_data", "../shoal-data.json"))
 		return err
 	})
-	contains(t, testbed.Must(t, m.Shoal("volume", "restore", "--to", "earlier", "shop_data")), "backup 1-")
+	first := regexp.MustCompile(`\b1-[0-9a-f]{8}\b`).FindString(testbed.Must(t, m.Shoal("volume", "backups", "shop_data")))
+	contains(t, testbed.Must(t, m.Shoal("volume", "restore", "--to", "earlier", "--backup", first, "shop_data")), "backup 1-")
 }

@@ -1,0 +1,73 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// released is the commit of the last release. Its nodes and clients must work with those of
+// this version in one cluster.
+const released = "fffd74c21546f0fbb69d14d3e85c4f7c3cac7728"
+
+// buildReleased returns the path of the last release's binary: the one that
+// SHOAL_RELEASED_BIN names, or one built from this repository's history.
+func buildReleased(t *testing.T) string {
+	t.Helper()
+	if path := os.Getenv("SHOAL_RELEASED_BIN"); path != "" {
+		return path
+	}
+	return buildCommit(t, released)
+}
+
+// building makes parallel tests wait for one build instead of starting their own.
+var building sync.Mutex
+
+// buildCommit returns the path of a binary that is built from a commit in this repository's history. The
+// binary stays in bin/releases for other tests and later runs.
+func buildCommit(t *testing.T, commit string) string {
+	t.Helper()
+	building.Lock()
+	defer building.Unlock()
+	root := checkout(t)
+	binary := filepath.Join(root, "bin", "releases", commit, "shoal")
+	if _, err := os.Stat(binary); err == nil {
+		return binary
+	}
+	if err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
+		t.Skipf("release %s is not in this copy of the source; clone the whole history", commit)
+	}
+	source, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
+	run(t, root, "git", "archive", "-o", archive, commit)
+	run(t, source, "tar", "-xf", archive)
+	// An interrupted build must not leave a partial file under the final name.
+	partial := fmt.Sprintf("%s.%d", binary, os.Getpid())
+	run(t, source, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w -X main.version="+commit[:7], "-o", partial, ".")
+	if err := os.Rename(partial, binary); err != nil {
+		t.Fatal(err)
+	}
+	return binary
+}
+
+// checkout returns the root directory of the source.
+func checkout(t *testing.T) string {
+	t.Helper()
+	return strings.TrimSpace(run(t, "", "go", "list", "-m", "-f", "{{.Dir}}"))
+}
+
+func run(t *testing.T, dir string, argv ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v: %s", strings.Join(argv, " "), err, &stderr)
+	}
+	return string(out)
+}

@@ -1,0 +1,111 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"shoal/internal/test/datadir"
+	"shoal/internal/test/testbed"
+)
+
+// TestUpgradeFromStoredData starts this version on the data directories that earlier releases wrote, and
+// restores their cluster backups. It needs no binary of those releases: see datadir.TestRecord.
+func TestUpgradeFromStoredData(t *testing.T) {
+	t.Parallel()
+	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard"} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			recording := filepath.Join(checkout(t), "cluster/membership/testdata/releases", release)
+			bed := testbed.Start(t, 2)
+			h, client := bed.Host(0), bed.Client()
+			works := func() {
+				t.Helper()
+				recordedServiceRuns(t, h, client)
+				if release == "fffd74c" {
+					hasRecordedObjects(t, h)
+				}
+			}
+
+			do(t, h.StopShoal)
+			if err := datadir.Unpack(filepath.Join(recording, "data.tar.gz"), h.DataDir()); err != nil {
+				t.Fatal(err)
+			}
+			do(t, startShoal(h))
+			key, err := os.ReadFile(filepath.Join(recording, "unlock-key"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			refusedEventually(t, h, "needs to be unlocked", "node", "ls")
+			pipe(t, h, string(key), "swarm", "unlock")
+			works()
+
+			testbed.Must(t, h.Shoal("swarm", "leave", "--force"))
+			pipe(t, h, datadir.Passphrase+"\n", "backup", "restore", "--passphrase-file", "/dev/stdin", filepath.Join(recording, "cluster.backup"))
+			works()
+
+			// A node of this version joins with what the earlier release has stored: the CA and the join token.
+			join(t, h, bed.Host(1), "worker")
+			if release == "51ccca4" {
+				getsIPv6(t, bed.Hosts(), client)
+			}
+		})
+	}
+}
+
+// recordedServiceRuns deploys the recorded service "web" again, and checks its secret and its config.
+func recordedServiceRuns(t *testing.T, h, client *testbed.Host) {
+	t.Helper()
+	// The service is pinned to the ID of its image, and each test run builds an image with another ID.
+	testbed.Eventually(t, patience, func() error { return h.Shoal("service", "inspect", "web").Err() })
+	update(t, h, "--force", "--update-parallelism", "0", "--image", testbed.WebV2, "web")
+	served(t, client, url(h, "8080"), 3)
+	for _, c := range mustLive(t, h, "web") {
+		got := testbed.Must(t, h.Exec(t.Context(), nil, c.Container, "sh", "-c", "echo $VERSION $A $(cat /run/secrets/password) $(cat /settings)"))
+		if want := "v2 1 second settings"; strings.TrimSpace(got) != want {
+			t.Errorf("a task has %q, want %q", got, want)
+		}
+	}
+}
+
+// hasRecordedObjects checks the objects that release fffd74c has added.
+func hasRecordedObjects(t *testing.T, h *testbed.Host) {
+	t.Helper()
+	for command, words := range map[string][]string{
+		"stack history shop":       {"\n1 ", "\n2 ", "succeeded"},
+		"stack ls":                 {"shop", "blog"},
+		"volume inspect shop_data": {"h1", "h2", "/var/lib/backups"},
+		"hook ls":                  {"blog"},
+		"notify ls":                {"webhook", "127.0.0.1:9"},
+		"token ls":                 {"ci", "operator"},
+		"role ls":                  {"operators"},
+		"quota ls":                 {"shop", "8000-8099"},
+		"policy ls":                {"limits"},
+	} {
+		shown(t, func() testbed.Result { return h.Shoal(strings.Fields(command)...) }, words...)
+	}
+	testbed.Must(t, h.Shoal("audit", "--verify"))
+}
+
+// getsIPv6 gives published ports IPv6 in a cluster that was created without it. Tasks without IPv6 continue
+// beside the new ones.
+func getsIPv6(t *testing.T, hosts []*testbed.Host, client *testbed.Host) {
+	t.Helper()
+	h := hosts[0]
+	testbed.Must(t, h.Shoal("network", "update", "--ipv6", "ingress"))
+	create(t, h, "--name", "beside", "--mode", "global", "--publish", "8081:80", testbed.WebV1)
+	load := startLoad(t, client, url(h, "8081"))
+	update(t, h, "--force", "web")
+	for _, h := range hosts {
+		testbed.Eventually(t, patience, func() error {
+			a, err := client.Get(byIPv6(url(h, "8080")))
+			if err == nil && a.ClientIP() != client.IPv6().String() {
+				err = fmt.Errorf("a task saw %s", a.ClientIP())
+			}
+			return err
+		})
+	}
+	load.unharmed(t)
+}
