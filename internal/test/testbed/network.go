@@ -10,7 +10,6 @@ import (
 	"os"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 )
 
@@ -210,13 +209,14 @@ func (h *Host) attach(port, bridge string) error {
 }
 
 // netlink opens a netlink handle in the host's network namespace.
-func (h *Host) netlink() (*netlink.Handle, error) {
-	ns, err := netns.GetFromPid(h.pid)
-	if err != nil {
-		return nil, fmt.Errorf("open the network namespace of %s: %w", h.Name, err)
-	}
-	defer ns.Close()
-	handle, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
+//
+// netlink.NewHandleAt could switch the main thread to that namespace for a moment. The kernel takes the
+// main thread's namespace for that of the process, so makeGround would put another bed's cable there.
+func (h *Host) netlink() (handle *netlink.Handle, err error) {
+	err = h.OnNetwork(func() (err error) {
+		handle, err = netlink.NewHandle(unix.NETLINK_ROUTE)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("open netlink in %s: %w", h.Name, err)
 	}
