@@ -55,8 +55,9 @@ func TestReleasesUnderFaults(t *testing.T) {
 	do(t, old.StopShoal)
 	old.Install(before)
 	do(t, startShoal(old))
-	join(t, h, bed.Host(1), "manager")
+	// Among managers that are equally up to date, a leader that stops chooses the one that joined first.
 	join(t, h, old, "manager")
+	join(t, h, bed.Host(1), "manager")
 	everybodyVotes(t, bed.Hosts())
 	with("CRASH_AFTER=100ms")
 	contains(t, s.deploy(t, 2, "stack.yml", "shop"), "Release 3 of stack shop: rolled back")
