@@ -157,8 +157,8 @@ func (n *node) write(c *container) {
 		d.data = &write{number: w.written, before: d.data}
 		d.hadData = !d.identity.IsUnset()
 		switch v := w.homed(m.Name); {
-		case c.predatesRestore:
-			// The restored record does not know this container, which may also be that of a former home.
+		case c.predatesRestore, v == nil && c.cutOff && w.latest[m.Name] != nil:
+			// The record is restored or being verified, and this container may be that of a former home.
 			if d.data.includes(w.latest[m.Name]) {
 				w.latest[m.Name] = d.data
 			}
