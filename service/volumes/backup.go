@@ -3,7 +3,6 @@ package volumes
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -50,10 +49,7 @@ func (p *planner) backUp(u *Use) {
 
 // GuardsBackups reports whether a node's release checks the size of a backup before it removes old ones. Such a
 // node also knows confirmations, partial restores and the removal of single backups.
-func (s *Survey) GuardsBackups(nodeID string) bool {
-	n := s.node(nodeID)
-	return n != nil && slices.Contains(n.Features, api.FeatureDataSafety)
-}
+func (s *Survey) GuardsBackups(nodeID string) bool { return s.hasDataSafety(nodeID) }
 
 // IsMember reports whether a node belongs to the cluster.
 func (s *Survey) IsMember(nodeID string) bool { return s.node(nodeID) != nil }

@@ -128,14 +128,17 @@ func (s *Survey) FailOver(g Group, nodeID, id string, answers api.VolumeAnswers,
 	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
 	newest := g.newestReplica()
 	passesOver := g.CopiedAt(newest).After(at)
-	if passesOver {
+	if passesOver && s.hasDataSafety(newest) && s.hasDataSafety(nodeID) { // release fffd74c overwrites it
 		notice += fmt.Sprintf("; the newer volume replica on %s goes to the trash", s.NodeName(newest))
 	}
 	for _, u := range g {
 		u.abandonArrival()
 		u.Edit().Operation = &api.VolumeOperation{ID: id, Kind: api.OperationFailover, From: from, To: nodeID, Notice: notice}
 		u.arrive(now, until, u.knownData(answers.Of(u.Name))...)
-		if passesOver { // on the same line, the next transfer would overwrite writes that no other node may have
+		// A restored record does not know how new the replica on a node that is down is.
+		mayBeNewer := func(c api.VolumeCopy) bool { return u.Unverified && !c.At.IsZero() && !s.Up(c.NodeID) }
+		// On the same line, the next transfer would overwrite writes that no other node may have.
+		if passesOver || slices.ContainsFunc(u.Copies, mayBeNewer) {
 			u.Operation.Data.Line = u.Operation.Data.ID
 		}
 	}

@@ -55,7 +55,9 @@ func (u *Use) abandonArrival() {
 	if !op.Data.IsUnset() && u.Lost == "" {
 		u.setData(u.Data.Next(op.Since, api.DataIdentity{ID: op.Data.ID, Generation: op.Data.Generation}))
 	}
-	*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}
+	if op.Undelete == "" { // an undelete does not touch the node's replica
+		*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}
+	}
 	u.Former = append(u.Former, api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)})
 }
 

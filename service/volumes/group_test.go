@@ -45,6 +45,27 @@ func TestReplicasOfTwoVolumes(t *testing.T) {
 			w.must(w.failOver("data", "", true))
 			w.runs("db", "n2")
 		},
+		"they outlast a restore that fails": func(w *world) {
+			loseData(w)
+			w.must(w.restore("data", api.BackupRequest{Force: true}))
+			w.ends("data", true, "no such backup")
+			time.Sleep(time.Hour)
+			w.must(w.failOver("data", "", true))
+			w.runs("db", "n2")
+		},
+		"they outlast a service that mounts only the lost one": func(w *world) {
+			loseData(w)
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.create("look", mounts("data"))
+			time.Sleep(time.Hour)
+			w.removeService("look")
+			time.Sleep(time.Minute)
+			w.create("db", mounts("wal"), mounts("data"))
+			w.never("db")
+			w.must(w.failOver("data", "", true))
+			w.runs("db", "n2")
+		},
 		"they outlast the service": func(w *world) {
 			w.withCopy([]option{mounts("wal")})
 			w.rest()
@@ -168,4 +189,27 @@ func TestStaleReplicaIsNotPromotedAutomatically(t *testing.T) {
 			}
 		},
 	}.run(t)
+}
+
+func TestNewerReplicaSurvivesARestoredRecord(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		w.deploy("db", "n1", mounts("data", "shoal.copies=3"))
+		w.rest()
+		saved := w.saveCluster()
+		time.Sleep(time.Hour)
+		w.lose("n2")
+		time.Sleep(72 * time.Hour)
+		w.lose("n1")
+		w.crash("n1")
+		w.lose("n3")
+		newest := w.held("n3", copyPrefix+"data")
+		w.record.blind.Store(true)
+		w.restoreCluster(saved)
+		w.reconnect("n2")
+		w.runs("db", "n2")
+		w.reconnect("n3")
+		if entry := w.onlyInTrash(); w.held("n3", entry.Name) != newest {
+			t.Errorf("the trash does not have the newer replica: %+v", entry)
+		}
+	})
 }

@@ -80,8 +80,12 @@ func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
 }
 
 // identifies reports whether a node is up, and stores the identities of data.
-func (s *Survey) identifies(nodeID string) bool {
-	return s.Up(nodeID) && slices.Contains(s.node(nodeID).Features, api.FeatureDataSafety)
+func (s *Survey) identifies(nodeID string) bool { return s.Up(nodeID) && s.hasDataSafety(nodeID) }
+
+// hasDataSafety reports whether a node runs a release with identities and a trash, even if it is down.
+func (s *Survey) hasDataSafety(nodeID string) bool {
+	n := s.node(nodeID)
+	return n != nil && slices.Contains(n.Features, api.FeatureDataSafety)
 }
 
 // LossAtHome returns why the home does not have the data that the volume had there; "" if it has.

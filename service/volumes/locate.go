@@ -69,11 +69,13 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 	if u.Home != at.Home || !at.Created {
 		u.spareBackups()
 	}
-	switch home := facts[at.Home]; {
+	home, answered := facts[at.Home]
+	removedOnPurpose := u.Lost != "" && !u.hasCopy() && answered && home.Lost == "" && !home.HasData
+	switch {
 	case at.Driver != "":
 	case u.Data.IsUnset():
 		u.setData(home.Data.Next(now))
-	case u.Created && (u.Home != at.Home || !at.Created || u.Lost != "" && !u.hasCopy() && home.Lost == "" && !home.HasData):
+	case u.Created && (u.Home != at.Home || !at.Created || removedOnPurpose):
 		u.setData(u.Data.NextLine(now, home.Data))
 		u.setLost("", now)
 	case u.Home != at.Home:

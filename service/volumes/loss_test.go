@@ -111,6 +111,33 @@ func TestLostData(t *testing.T) {
 			w.shows("data", api.VolumeStateMissing, api.VolumeRecreated)
 			w.never("db")
 		},
+		"a failover does not go back to a volume that was created again": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			w.crash("n1")
+			w.removeByHand("n1", "data")
+			w.locked(func() { w.nodes["n1"].dir("data") })
+			w.shows("data", api.VolumeStateMissing, api.VolumeRecreated)
+			w.must(w.failOver("data", "", true))
+			w.lose("n2")
+			w.never("db")
+			w.reconnect("n2")
+			w.runs("db", "n2")
+		},
+		"deploying again while the home is down does not start empty": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.rest()
+			w.crash("n1")
+			w.empty("n1", "data")
+			w.shows("data", api.VolumeStateMissing)
+			w.lose("n1")
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.create("db", mounts("data"))
+			time.Sleep(time.Minute)
+			w.reconnect("n1")
+			w.never("db")
+		},
 		"the disk is rolled back to an older generation": func(w *world) {
 			w.withCopy(nil)
 			w.rest()
@@ -352,6 +379,21 @@ func TestUndelete(t *testing.T) {
 			if v := w.volume("data"); !w.held("n1", "data").includes(before) || len(v.Former) > 0 {
 				w.t.Fatalf("the volume is not as it was: %+v", v)
 			}
+		},
+		"data that expires meanwhile leaves the node's replica as it is": func(w *world) {
+			w.withCopy(nil, "shoal.copies.failover=manual")
+			w.rest()
+			const name = api.TrashPrefix + "data.x"
+			w.locked(func() { w.nodes["n2"].dirs[name] = &dir{data: &write{}} })
+			w.lose("n1")
+			w.crash("n1")
+			time.Sleep(time.Minute)
+			w.must(undelete(w, name, api.Undelete{Force: true}))
+			w.locked(func() { delete(w.nodes["n2"].dirs, name) })
+			w.ends("data", true, "keeps its data")
+			time.Sleep(time.Hour)
+			w.must(w.failOver("data", "", true))
+			w.runs("db", "n2")
 		},
 		"a user's removal leaves nothing in the trash": func(w *world) {
 			w.withCopy(nil)

@@ -1,6 +1,7 @@
 package volumes_test
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -227,7 +228,11 @@ func (n *node) start(c *container, spec *swarm.ServiceSpec) {
 		return
 	}
 	for _, v := range c.volumes {
-		if loss := n.claim(v); loss != "" {
+		loss := n.claim(v)
+		if d := n.dirs[v.Name]; v.Arriving && !n.older && (d == nil || d.data == nil && d.arrived.IsZero()) {
+			loss = cmp.Or(loss, api.VolumeRemoved)
+		}
+		if loss != "" {
 			c.become(swarm.TaskStateFailed, api.VolumeMissing(v.Name, n.id, loss), 0)
 			return
 		}

@@ -116,7 +116,9 @@ func (p *planner) maintain(g Group) {
 		if p.failOver(g) {
 			return
 		}
-		p.copies(g)
+		if !g.awaitsPartner() {
+			p.copies(g)
+		}
 	}
 	for _, u := range g {
 		switch u.State {

@@ -29,7 +29,8 @@ type Use struct {
 	Writers     []*api.Service
 	Tasks       []*api.Task       // past ones included
 	labels      map[string]string // that the specs give it
-	with        []*Use            // volumes that some task mounts, too; see also groupUnused
+	with        []*Use            // volumes that some task mounts, too; see also findPartners
+	partners    []*partners       // for each of its replicas
 	stored      *api.Volume       // nil if it is not
 }
 
@@ -70,31 +71,8 @@ func NewSurvey(v *store.View) *Survey {
 	for _, name := range slices.Sorted(maps.Keys(s.byName)) {
 		s.Volumes = append(s.Volumes, s.byName[name])
 	}
-	s.groupUnused()
+	s.findPartners()
 	return s
-}
-
-// groupUnused keeps the volumes of a removed service in one group while they have replicas from the same transfer.
-// The service may be deployed again, and can only fail over to replicas of all its volumes at the same moment.
-func (s *Survey) groupUnused() {
-	type transfer struct {
-		from, to string
-		at       int64
-	}
-	firstOf := map[transfer]*Use{}
-	for _, u := range s.Volumes {
-		for _, c := range u.Copies {
-			if len(u.Users) > 0 || c.At.IsZero() || c.Unwanted {
-				continue
-			}
-			t := transfer{u.Home, c.NodeID, c.At.UnixNano()}
-			if first := firstOf[t]; first == nil {
-				firstOf[t] = u
-			} else {
-				first.with, u.with = appendNew(first.with, u), appendNew(u.with, first)
-			}
-		}
-	}
 }
 
 // eachSlot calls visit with the mounts of a service's spec, without a task, and with those of each task.

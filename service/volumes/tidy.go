@@ -59,6 +59,10 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 	switch {
 	case p.node(h.NodeID) == nil:
 		return h, false
+	case h.NodeID == u.Home && h.Aside == "":
+		// The first task of an empty volume has chosen this node. What it has under the volume's name is in use again.
+		next.Aside = api.AsideName(u.Name, h.Until)
+		return next, true
 	case !p.Up(h.NodeID):
 	case h.Aside != "":
 		facts, _ := p.ask(h.NodeID, h.Aside, lookAgain)

@@ -141,11 +141,15 @@ func moveDir(from, to string) error {
 	return errors.Join(atomicfile.SyncDir(filepath.Dir(to)), atomicfile.SyncDir(filepath.Dir(from)))
 }
 
-// removeEmpty removes a volume whose data was taken, unless stopped containers still have it.
+// removeEmpty removes a volume whose data was taken, unless stopped containers still have it. A volume whose disk
+// has been missing stays, too: the node has to remember that if the volume returns, and then the disk.
 func (a *Agent) removeEmpty(ctx context.Context, name string) {
-	if v, ok, err := a.find(ctx, name); err == nil && ok && !v.hasData() {
-		if a.Engine.RemoveVolume(ctx, name) != nil && !v.left() {
-			_ = atomicfile.Write(v.beside(leftFile), nil, 0o600) // no task is sent here anyway
-		}
+	v, ok, err := a.find(ctx, name)
+	if err != nil || !ok || v.hasData() {
+		return
+	}
+	stays := exists(v.beside(unmountedFile)) || a.Engine.RemoveVolume(ctx, name) != nil
+	if stays && !v.left() {
+		_ = atomicfile.Write(v.beside(leftFile), nil, 0o600) // no task is sent here anyway
 	}
 }

@@ -140,7 +140,11 @@ func (e *Executor) Start(ctx context.Context, containerID string) error {
 		if err != nil {
 			return err
 		}
-		if err := (local{found, want.Name}).claim(want, e.node, containerID); err != nil {
+		v := local{found, want.Name}
+		if want.Arriving && v.left() { // the data was removed before the container was created
+			return missingError(want.Name, e.node, api.VolumeRemoved)
+		}
+		if err := v.claim(want, e.node, containerID); err != nil {
 			return err
 		}
 	}
@@ -176,9 +180,9 @@ func (e *Executor) exited(ctx context.Context, containerID string) {
 		}
 		// The exits of others may have been missed, as when the node left the swarm.
 		ended := slices.DeleteFunc(r.Containers, func(id string) bool { return id != containerID && !e.hasExited(ctx, id) })
-		// A container that is older than the record, as after an upgrade, is not listed in it.
+		// A task's container that is older than the record, as after an upgrade, is not listed in it.
 		running, err := e.engine.VolumeUsers(ctx, want.Name)
-		mayBeInUse := err != nil || len(running) > 0
+		mayBeInUse := err != nil || slices.ContainsFunc(running, func(u task.VolumeUser) bool { return u.TaskID != "" })
 		_, _ = v.editRecord(func(r *record) {
 			r.see(v.look())
 			for _, id := range ended {

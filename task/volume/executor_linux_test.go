@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
@@ -262,36 +263,51 @@ func TestValuedVolumeIsGuardedFromItsFirstTask(t *testing.T) {
 	}
 }
 
-// TestDiskReturnsAfterARestore: a user restores a backup while the disk is missing, and a later boot mounts it.
-func TestDiskReturnsAfterARestore(t *testing.T) {
-	h := newHost(t)
-	disk, dir := treetest.Tmpfs(t, "1m"), h.data("data")
-	must(t, os.MkdirAll(dir, 0o755), unix.Mount(disk, dir, "", unix.MS_BIND, ""))
-	t.Cleanup(func() { _ = unix.Unmount(dir, 0) })
-	h.run()
-	h.exit()
-	must(t, unix.Unmount(dir, 0))
-	if f := h.facts(); f.Lost != api.VolumeUnmounted {
-		t.Fatalf("%+v", f)
+// TestMissingDiskReturns: a user continues without a disk, and a later boot mounts it over the newer data.
+func TestMissingDiskReturns(t *testing.T) {
+	do := func(h *host, job api.VolumeJob) {
+		h.volume.Data = h.volume.Data.NextLine(occasion)
+		must(h.T, runOn(h.T, h.agent, job, api.JobVolume{Name: "data", Data: h.volume.Data}))
 	}
+	for name, continueWithout := range map[string]func(*host){
+		"restore": func(h *host) {
+			restored := h.data(restorePrefix + "data")
+			must(h.T, os.MkdirAll(filepath.Join(restored, dataDir), 0o755), os.WriteFile(filepath.Join(restored, versionFile), []byte("v"), 0o644))
+			do(h, api.VolumeJob{Kind: api.JobActivate, Restored: true, Version: "v", Until: occasion})
+		},
+		"failover and move back": func(h *host) {
+			do(h, api.VolumeJob{Kind: api.JobSetAside, Until: occasion})
+			h.putCopy("data", "v", "rows")
+			do(h, api.VolumeJob{Kind: api.JobActivate, Version: "v", Until: occasion.Add(time.Hour)})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t)
+			disk, dir := treetest.Tmpfs(t, "1m"), h.data("data")
+			must(t, os.MkdirAll(dir, 0o755), unix.Mount(disk, dir, "", unix.MS_BIND, ""))
+			t.Cleanup(func() { _ = unix.Unmount(dir, 0) })
+			h.run()
+			h.exit()
+			must(t, unix.Unmount(dir, 0))
+			if f := h.facts(); f.Lost != api.VolumeUnmounted {
+				t.Fatalf("%+v", f)
+			}
+			continueWithout(h)
+			must(t, h.start())
+			h.put("data", "weeks of new rows")
+			h.exit()
 
-	restored := h.data(restorePrefix + "data")
-	must(t, os.MkdirAll(filepath.Join(restored, dataDir), 0o755), os.WriteFile(filepath.Join(restored, versionFile), []byte("v"), 0o644))
-	h.volume.Data = h.volume.Data.NextLine(occasion)
-	job := api.VolumeJob{Kind: api.JobActivate, Restored: true, Version: "v", Until: occasion}
-	must(t, runOn(t, h.agent, job, api.JobVolume{Name: "data", Data: h.volume.Data}), h.start())
-	h.put("data", "weeks of new rows")
-	h.exit()
-
-	must(t, unix.Mount(disk, dir, "", unix.MS_BIND, ""))
-	if err := h.start(); err == nil || !strings.Contains(err.Error(), api.VolumeHidden) {
-		t.Fatalf("a task on the old disk: %v", err)
+			must(t, unix.Mount(disk, dir, "", unix.MS_BIND, ""))
+			if err := h.start(); err == nil || !strings.Contains(err.Error(), api.VolumeHidden) {
+				t.Fatalf("a task on the old disk: %v", err)
+			}
+			h.volume.Data = h.volume.Data.NextLine(occasion) // "volume confirm"
+			h.volume.Identified = false
+			must(t, h.start())
+			h.exit()
+			must(t, h.start())
+		})
 	}
-	h.volume.Data = h.volume.Data.NextLine(occasion) // "volume confirm"
-	h.volume.Identified = false
-	must(t, h.start())
-	h.exit()
-	must(t, h.start())
 }
 
 func TestDataMayMoveToADisk(t *testing.T) {
@@ -302,4 +318,24 @@ func TestDataMayMoveToADisk(t *testing.T) {
 	t.Cleanup(func() { _ = unix.Unmount(h.data("data"), 0) })
 	h.put("data", "rows")
 	must(t, h.start())
+}
+
+func TestStandaloneContainerDoesNotExcuseALoss(t *testing.T) {
+	h := newHost(t)
+	h.run()
+	h.users["data"] = []task.VolumeUser{{Name: "shell"}}
+	h.exit()
+	h.removeFiles()
+	if h.start() == nil {
+		t.Error("a task starts on a volume that was emptied while no task ran")
+	}
+}
+
+// TestArrivedDataIsRemovedBeforeItsTask: the task was assigned during a move, and needed long for its image.
+func TestArrivedDataIsRemovedBeforeItsTask(t *testing.T) {
+	h := newHost(t)
+	h.volume = api.TaskVolume{Name: "data", Arriving: true}
+	if err := h.start(); err == nil || !strings.Contains(err.Error(), api.VolumeRemoved) {
+		t.Errorf("a task without the data: %v", err)
+	}
 }
