@@ -72,6 +72,10 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 	case len(vol.Conflict) > 0 && (op == nil || op.Phase == api.PhaseCopying):
 		waitFor("needs a decision: %s", cmp.Or(vol.Problem, "its data has diverged"))
 		p.hold = true
+	case vol.Lost == api.VolumeHidden && (op == nil || op.Phase == api.PhaseCopying):
+		// The mount also reaches running containers, which would write to the old disk from then on.
+		waitFor("needs a decision: %s; \"shoal volume ls\" says what you can do", vol.Lost)
+		p.hold = true
 	case vol.State == api.VolumeLocating && vol.Problem != "":
 		waitFor("has no home: %s", vol.Problem)
 	case vol.State == api.VolumeLocating, awaitsVerification(v, vol):
@@ -94,7 +98,8 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 	case p.nodeID == "":
 		p.name, p.nodeID = vol.Name, nodeID
 	default:
-		waitFor("is on node %s, and volume %s on node %s: \"shoal volume move\" brings them together", nodeName(v, nodeID), p.name, nodeName(v, p.nodeID))
+		waitFor("is on node %s, and volume %s on node %s: \"shoal volume move %s %[3]s\" brings them together",
+			nodeName(v, nodeID), p.name, nodeName(v, p.nodeID), vol.Name)
 	}
 }
 

@@ -82,7 +82,7 @@ const (
 	VolumeRemoved    = "it was removed from the engine"
 	VolumeRecreated  = "it was removed from the engine, and an empty volume of the same name was created"
 	VolumeUnmounted  = "the disk that was mounted on its directory is not mounted"
-	VolumeHidden     = "the disk that was missing is mounted again, and hides the data that has replaced the disk's"
+	VolumeHidden     = "the disk that was missing is mounted again, and hides newer data (a running task may have written to that disk since)"
 	VolumeEmptied    = "its directory was emptied (if that is normal for this volume, give it the label " + ShrinkLabel + "=true)"
 	VolumeRolledBack = "the node has an older generation of the data, as after a rollback of its disk to a snapshot"
 )

@@ -23,6 +23,8 @@ type VolumeFacts struct {
 	Prunable bool `json:",omitempty"`
 	// Lost says why the volume no longer has the data that it had. Exists and HasData are then false.
 	Lost string `json:",omitempty"`
+	// Mounted is set if a disk is mounted on the volume's directory, which can then not be exchanged for other data.
+	Mounted bool `json:",omitempty"`
 	// Replica is set if the node has a replica of the volume.
 	Replica *ReplicaFacts `json:",omitempty"`
 }

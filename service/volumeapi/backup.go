@@ -99,7 +99,7 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 			return nil, err
 		}
 		if others := slices.DeleteFunc(volumes.GroupOf(u).Names(), func(o string) bool { return o == name }); len(others) > 0 && r.Target.URL != "" {
-			started.Warnings = append(started.Warnings, "volume "+strings.Join(others, ", ")+" of the same service is not in this backup, and its own ones are of other moments")
+			started.Warnings = append(started.Warnings, "volume "+strings.Join(others, ", ")+" of the same service is not in this backup: its backups are made at other times")
 		}
 		if plan.Every > 0 {
 			started.Warnings = append(started.Warnings, plan.Target.ScheduleWarnings()...)
@@ -216,6 +216,8 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 	switch f := answers[to].Volumes[name]; {
 	case len(f.Others) > 0:
 		return api.Started{}, refuse("volume %s is in use by container %s on node %s: stop it first", name, f.Others[0], survey.NodeName(to))
+	case f.Mounted:
+		return api.Started{}, refuse(isOnDisk+"restore to another name with --to and copy the files, or unmount the disk", name, survey.NodeName(to))
 	case !r.Force && f.HasData:
 		return api.Started{}, refuse(hasData, name, survey.NodeName(to))
 	case !r.Force && u.Created && u.Lost == "" && u.Home != to:
@@ -237,6 +239,9 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 		return volumes.Group{u}, nil
 	})
 }
+
+// isOnDisk begins the refusal to replace the data of a volume, which a node does by renaming its directory.
+const isOnDisk = "a disk is mounted on the directory of volume %s on node %s, so shoal cannot replace its data: "
 
 const hasData = "volume %s has data on node %s: restore to another name with --to, or add --force; its services then stop for a moment, and the data is kept under another name"
 

@@ -88,12 +88,15 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 	return g, to, err
 }
 
-// hasReplicas returns an error if a node says that it does not have the replicas that the record lists.
+// hasReplicas returns an error if a node does not have the replicas that the record lists, or cannot promote them.
 func hasReplicas(v *store.View, answers api.VolumeAnswers, g volumes.Group, nodeID string) error {
 	if n, ok := v.Nodes.Get(nodeID); !ok || !slices.Contains(n.Features, api.FeatureDataSafety) {
 		return nil // release fffd74c does not report replicas
 	}
 	for _, u := range g {
+		if answers[nodeID].Volumes[u.Name].Mounted {
+			return refuse(isOnDisk+"unmount the disk, or name another node", u.Name, control.NodeName(v, nodeID))
+		}
 		if r := answers[nodeID].Volumes[u.Name].Replica; r == nil || !r.Complete {
 			return refuse("the replica of volume %s on node %s was removed or damaged: "+
 				"name another node, or use \"shoal volume restore\"", u.Name, control.NodeName(v, nodeID))

@@ -190,6 +190,8 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 			return refuse("volume %s is in use by container %s on node %s, which would not move with it: stop it first", u.Name, here.Others[0], survey.NodeName(from))
 		case len(there.Others) > 0:
 			return refuse("container %s on node %s uses a volume %s of its own: stop it first", there.Others[0], survey.NodeName(to), u.Name)
+		case there.Mounted:
+			return refuse(isOnDisk+"unmount the disk, or choose another node", u.Name, survey.NodeName(to))
 		case there.HasData && !wasHome:
 			return refuse("node %s has a volume %s already, and it is not empty: look into it there, and remove it with \"docker volume rm %[2]s\"", survey.NodeName(to), u.Name)
 		}

@@ -110,9 +110,8 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 		if why := refusals(v, g)(entry.NodeID); why != "" && entry.NodeID != u.Home {
 			started.Warnings = append(started.Warnings, fmt.Sprintf("on node %s, %s; \"shoal volume move\" moves the data on", entry.Node, why))
 		}
-		if len(volumes.GroupOf(u)) > 1 && entry.NodeID != u.Home {
-			started.Warnings = append(started.Warnings, fmt.Sprintf(
-				"other volumes of the same service are on node %s, and the service waits until all are on one node", survey.NodeName(u.Home)))
+		if split := splitWarning(u, entry); split != "" {
+			started.Warnings = append(started.Warnings, split)
 		}
 		if u.Operation != nil {
 			g.Fail("an undelete took its place", c.Now().UTC())
@@ -162,11 +161,27 @@ func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, 
 	switch {
 	case survey.Mounted(entry.Name):
 		return refuse("a service mounts volume %s: remove that mount first", entry.Name)
+	case found[to].Mounted:
+		return refuse(isOnDisk+"undelete to another name with --to and copy the files, or unmount the disk", to, entry.Node)
 	case force:
 	case found[to].HasData:
 		return refuse(hasData, to, entry.Node)
 	case u.Created && u.Lost == "" && u.Home != entry.NodeID:
+		if split := splitWarning(u, entry); split != "" {
+			return refuse("volume %s has data on node %s: undelete to another name with --to, or add --force; "+
+				"the data is then kept under another name, and %s", to, survey.NodeName(u.Home), split)
+		}
 		return refuse(hasData, to, survey.NodeName(u.Home))
 	}
 	return nil
+}
+
+// splitWarning says how to continue if an undelete takes a volume away from the other volumes of its service.
+func splitWarning(u *volumes.Use, entry api.TrashEntry) string {
+	others := slices.DeleteFunc(volumes.GroupOf(u).Names(), func(name string) bool { return name == u.Name })
+	if len(others) == 0 || len(u.Users) == 0 || entry.NodeID == u.Home {
+		return ""
+	}
+	return fmt.Sprintf("the service stays down until volume %s is on node %s, too: undelete its data there, or run \"shoal volume move %s %[2]s\"",
+		strings.Join(others, ", "), entry.Node, strings.Join(others, " "))
 }

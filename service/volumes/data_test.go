@@ -39,6 +39,8 @@ type dir struct {
 	version string
 	arrived time.Time
 	driver  string
+	mounted bool // a disk is mounted on it
+	hidden  bool // that disk has been missing
 
 	// What the node has recorded next to the data.
 	identity api.DataIdentity
@@ -56,6 +58,9 @@ func (w *write) first() *write {
 
 // loss returns why a volume no longer has the data that its node has recorded.
 func (d *dir) loss() string {
+	if d != nil && d.hidden {
+		return api.VolumeHidden
+	}
 	if d != nil && d.hadData && d.data == nil {
 		return api.VolumeEmptied
 	}
@@ -97,7 +102,7 @@ func (n *node) facts(name string) (f api.VolumeFacts) {
 	case d.loss() != "":
 		f = api.VolumeFacts{Data: d.identity, Lost: d.loss()}
 	default:
-		f = api.VolumeFacts{Exists: true, HasData: d.data != nil && d.driver == "", Driver: d.driver, Data: d.identity}
+		f = api.VolumeFacts{Exists: true, HasData: d.data != nil && d.driver == "", Driver: d.driver, Data: d.identity, Mounted: d.mounted}
 	}
 	if r := n.dirs[copyPrefix+name]; r != nil && !n.older {
 		f.Replica = &api.ReplicaFacts{Complete: r.version != "", Data: r.identity, At: r.at}

@@ -213,3 +213,26 @@ func TestNewerReplicaSurvivesARestoredRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestUndeleteOfOneOfTwoVolumes(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		w.deploy("db", "n2", mounts("data"), mounts("wal"))
+		w.must(w.move("data", "n3"))
+		w.runs("db", "n3")
+		w.must(w.move("data", "n1"))
+		w.runs("db", "n1")
+		w.rest()
+		trash := volumeapi.Trash(w.ctx, w.Control)
+		entry := trash[slices.IndexFunc(trash, func(e api.TrashEntry) bool { return e.Volume == "data" && e.Node == "n3" })]
+		const advice = `stays down until volume wal is on node n3, too: undelete its data there, or run "shoal volume move wal n3"`
+		if _, err := volumeapi.Undelete(w.ctx, w.Control, entry.Name, api.Undelete{}); err == nil || !strings.Contains(err.Error(), advice) {
+			t.Fatalf("without --force: %v", err)
+		}
+		_, err := volumeapi.Undelete(w.ctx, w.Control, entry.Name, api.Undelete{Force: true})
+		w.must(err)
+		w.waits("db", `"shoal volume move wal n3" brings them together`)
+		w.ends("data", false, "is on n3")
+		w.must(w.move("wal", ""))
+		w.runs("db", "n3")
+	})
+}

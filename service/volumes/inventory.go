@@ -183,7 +183,8 @@ func (p *planner) contradicts(u *Use, nodeID string, f api.VolumeFacts) bool {
 
 func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
 	loss := p.LossAtHome(u, f)
-	if !u.Identified && u.Lost == "" && f.Data.Line != u.Data.Line {
+	hasVolume := f.Exists || f.Lost != ""
+	if hasVolume && !u.Identified && u.Lost == "" && f.Data.Line != u.Data.Line {
 		return // a user has accepted whatever the home has, and the home does not know that yet
 	}
 	u.setLost(loss, p.now)

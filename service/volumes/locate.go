@@ -70,7 +70,7 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 		u.spareBackups()
 	}
 	home, answered := facts[at.Home]
-	removedOnPurpose := u.Lost != "" && !u.hasCopy() && answered && home.Lost == "" && !home.HasData
+	removedOnPurpose := u.Lost != "" && !u.hasCopy() && !s.mayHaveMoved(u) && answered && home.Lost == "" && !home.HasData
 	switch {
 	case at.Driver != "":
 	case u.Data.IsUnset():
@@ -148,12 +148,16 @@ func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
 	}
 	f, answered := facts[u.Home]
 	// A user who removes the volume of a removed service wants to start empty, unless the data has a replica.
-	lost := f.Lost != "" || u.hasCopy() && (!f.Exists || s.LossAtHome(u, f) != "")
+	lost := f.Lost != "" || s.mayHaveMoved(u) || u.hasCopy() && (!f.Exists || s.LossAtHome(u, f) != "")
 	if u.Home != "" && (!answered || f.HasData && f.Driver == "" || lost) {
 		return location{Home: u.Home, Created: u.Created || f.Exists}
 	}
 	return s.search(u, facts)
 }
+
+// mayHaveMoved reports whether a volume that is gone from its home may be on a node that is down. A restored record
+// does not know of later moves.
+func (s *Survey) mayHaveMoved(u *Use) bool { return u.Lost == api.VolumeRemoved && s.hasNodeDown() }
 
 // search looks for the data of a volume on all nodes. Several may have data of that name, left by tasks that
 // moved in Swarm's way: the service has seen that of its last task.

@@ -418,3 +418,24 @@ func TestUndelete(t *testing.T) {
 		},
 	}.run(t)
 }
+
+func TestRedeployingDoesNotGiveUpDataOnANodeThatIsDown(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		w.deploy("db", "n1", mounts("data"))
+		w.rest()
+		saved := w.saveCluster()
+		w.must(w.move("data", "n2"))
+		w.runs("db", "n2")
+		w.rest()
+		w.lose("n2")
+		w.crash("n2")
+		w.restoreCluster(saved)
+		w.shows("data", api.VolumeStateMissing, "Start the nodes that are down")
+		w.removeService("db")
+		time.Sleep(time.Minute)
+		w.create("db", mounts("data"))
+		w.never("db")
+		w.reconnect("n2")
+		w.runs("db", "n2")
+	})
+}

@@ -66,17 +66,27 @@ func (s *Survey) suitable(g Group) func(*api.Node) bool {
 }
 
 // Candidates returns the active nodes other than a group's home, the best for its data first: those where its
-// services may run, then those with a copy of it, then those with the data of the fewest volumes.
+// services may run, then those with the services' other volumes, then those with a copy of it, then those with
+// the data of the fewest volumes.
 func (s *Survey) Candidates(g Group) []*api.Node {
 	load := s.loads()
 	var nodes []*api.Node
 	penalty, suitable := map[string]int{}, s.suitable(g)
+	hasOtherVolume := map[string]bool{}
+	for _, u := range g {
+		for _, other := range u.with {
+			hasOtherVolume[other.Home] = true
+		}
+	}
 	for n := range s.view.Nodes.All() {
 		if n.ID == g[0].Home || !s.Up(n.ID) || n.Spec.Availability != swarm.NodeAvailabilityActive {
 			continue
 		}
 		nodes = append(nodes, n)
 		if !suitable(n) {
+			penalty[n.ID] += 4
+		}
+		if !hasOtherVolume[n.ID] {
 			penalty[n.ID] += 2
 		}
 		if _, has := g[0].CopyOn(n.ID); !has {

@@ -40,7 +40,7 @@ func (p *planner) release(u *Use) {
 		if f, answered := facts[u.Home]; answered && !f.HasData && p.LossAtHome(u, f) == "" {
 			u.Edit().State = api.VolumeLocating
 		}
-	case forgettable:
+	case forgettable && !p.mayHaveMoved(u):
 		facts, _ := p.ask(u.Home, u.Name, lookAgain, "forget", stamp(u.UpdatedAt))
 		f, answered := facts[u.Home]
 		p.deleted[u] = answered && !f.HasData && f.Lost == "" && p.due(u.UpdatedAt, keepEmpty)

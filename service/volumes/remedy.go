@@ -38,13 +38,14 @@ func (s *Survey) Remedy(g Group) string {
 
 // DescribeLoss says that the home of a volume has lost its data, and what a user can do.
 func (s *Survey) DescribeLoss(u *Use, why string) string {
+	missing := api.VolumeMissing(u.Name, s.NodeName(u.Home), why)
+	if why == api.VolumeHidden {
+		return fmt.Sprintf("%s. Unmount the disk, or continue with the data on the disk: \"shoal volume confirm %s\"", missing, u.Name)
+	}
 	g := GroupOf(u)
 	ways := []string{"Put the data back"}
 	if why == api.VolumeUnmounted {
 		ways[0] = "Mount the disk"
-	}
-	if why == api.VolumeHidden {
-		ways[0] = "Unmount the disk"
 	}
 	if why == api.VolumeRemoved && s.hasNodeDown() {
 		ways[0] = "Start the nodes that are down, in case the data has moved there"
@@ -56,7 +57,7 @@ func (s *Survey) DescribeLoss(u *Use, why string) string {
 		ways = append(ways, fmt.Sprintf("restore a backup with \"shoal volume restore --force %s\"", u.Name))
 	}
 	ways = append(ways, fmt.Sprintf("or continue without the lost data: \"shoal volume confirm %s\"", u.Name))
-	return api.VolumeMissing(u.Name, s.NodeName(u.Home), why) + ". " + strings.Join(ways, ", ")
+	return missing + ". " + strings.Join(ways, ", ")
 }
 
 func (s *Survey) hasNodeDown() bool {

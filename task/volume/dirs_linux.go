@@ -35,7 +35,7 @@ const (
 	arrivedFile = "shoal-arrived"
 	// recordFile has the record of the data.
 	recordFile = "shoal-data.json"
-	// unmountedFile says that the volume's disk has been missing. Unlike the record, it outlasts a restore.
+	// unmountedFile identifies a disk of the volume that has been missing. Unlike the record, it outlasts a restore.
 	unmountedFile = "shoal-unmounted"
 	// trashFile describes a volume that is in the trash.
 	trashFile = "shoal-trash.json"

@@ -314,10 +314,24 @@ func TestDataMayMoveToADisk(t *testing.T) {
 	h := newHost(t)
 	h.run()
 	h.exit()
+	otherDisk := []byte(`{"Inode":2,"Born":1,"Mounted":true}`) // that was missing earlier
+	must(t, os.WriteFile(filepath.Join(h.data("data"), "..", unmountedFile), otherDisk, 0o600))
 	must(t, unix.Mount(treetest.Tmpfs(t, "1m"), h.data("data"), "", unix.MS_BIND, ""))
 	t.Cleanup(func() { _ = unix.Unmount(h.data("data"), 0) })
 	h.put("data", "rows")
 	must(t, h.start())
+	if !h.facts().Mounted {
+		t.Error("the node does not report the disk")
+	}
+
+	// Its data cannot be set aside, and no empty volume claims to have it.
+	job := api.VolumeJob{Kind: api.JobSetAside, Until: occasion}
+	if runOn(t, h.agent, job, api.JobVolume{Name: "data"}) == nil || h.text("data") != "rows" {
+		t.Error("the data was set aside")
+	}
+	if _, found, err := h.agent.find(t.Context(), api.AsideName("data", occasion)); found || err != nil {
+		t.Errorf("a volume for the data is left: %v", err)
+	}
 }
 
 func TestStandaloneContainerDoesNotExcuseALoss(t *testing.T) {

@@ -110,10 +110,11 @@ func (v local) facts() api.VolumeFacts {
 		return api.VolumeFacts{}
 	}
 	r, loss := v.observe(nil)
+	mounted := v.look().Mounted
 	if loss != "" {
-		return api.VolumeFacts{Data: r.Data, Lost: loss}
+		return api.VolumeFacts{Data: r.Data, Lost: loss, Mounted: mounted}
 	}
-	return api.VolumeFacts{Exists: true, HasData: v.hasData(), Labels: v.Labels, Data: r.Data, Prunable: v.Prunable}
+	return api.VolumeFacts{Exists: true, HasData: v.hasData(), Labels: v.Labels, Data: r.Data, Prunable: v.Prunable, Mounted: mounted}
 }
 
 // inventory returns the volumes whose data has an identity, the replicas and the trash. It takes one request

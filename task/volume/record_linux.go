@@ -49,8 +49,8 @@ type directory struct {
 type sighting struct {
 	directory
 	hasData bool
-	// wasUnmounted is set if the volume has ever been found without its disk.
-	wasUnmounted bool
+	// wasMissing is set if the directory is on a disk that the volume has been found without.
+	wasMissing bool
 }
 
 // loss returns why a directory no longer has the data that the record describes; "" if it has.
@@ -61,7 +61,7 @@ func (r record) loss(now sighting) string {
 	switch {
 	case r.Directory.Mounted && !now.Mounted:
 		return api.VolumeUnmounted
-	case now.wasUnmounted && now.Mounted && !r.Directory.Mounted && r.Directory != directory{}:
+	case now.wasMissing && !r.Directory.Mounted && r.Directory != directory{}:
 		return api.VolumeHidden // a user has continued without the disk, and a later boot has mounted it
 	case now.hasData || !r.HadData:
 		return ""
@@ -109,7 +109,7 @@ func (r *record) exited(containerID string) {
 
 // look returns the present state of the volume's directory.
 func (v local) look() sighting {
-	now := sighting{hasData: v.hasData() && !isNewFileSystem(v.Dir), wasUnmounted: exists(v.beside(unmountedFile))}
+	now := sighting{hasData: v.hasData() && !isNewFileSystem(v.Dir)}
 	var own, parent unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, v.Dir, 0, unix.STATX_INO|unix.STATX_BTIME, &own) != nil {
 		return now
@@ -123,7 +123,16 @@ func (v local) look() sighting {
 	if unix.Statx(unix.AT_FDCWD, filepath.Dir(v.Dir), 0, 0, &parent) == nil {
 		now.Mounted = now.Mounted || own.Dev_major != parent.Dev_major || own.Dev_minor != parent.Dev_minor
 	}
+	now.wasMissing = now.Mounted && now.directory == v.missingDisk()
 	return now
+}
+
+// missingDisk returns the disk that the volume was last found without; the zero value if there is none.
+func (v local) missingDisk() (disk directory) {
+	if raw, err := os.ReadFile(v.beside(unmountedFile)); err == nil {
+		_ = json.Unmarshal(raw, &disk) // a damaged file counts as none
+	}
+	return disk
 }
 
 // isNewFileSystem reports whether a directory has only the folder that mkfs creates.
@@ -181,8 +190,9 @@ func (v local) observe(change func(*record)) (r record, loss string) {
 		}
 		loss = r.see(v.look())
 	})
-	if loss == api.VolumeUnmounted && !exists(v.beside(unmountedFile)) {
-		_ = atomicfile.Write(v.beside(unmountedFile), nil, 0o600) // the next look tries again
+	if loss == api.VolumeUnmounted && v.missingDisk() != r.Directory {
+		raw, _ := json.Marshal(r.Directory)                       // numbers and a boolean
+		_ = atomicfile.Write(v.beside(unmountedFile), raw, 0o600) // the next look tries again
 	}
 	return r, loss
 }

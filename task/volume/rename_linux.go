@@ -60,7 +60,7 @@ func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResul
 		i := slices.IndexFunc(due, func(d arrival) bool { return d.Name == v.Name })
 		if i >= 0 {
 			if err := a.replace(ctx, due[i], job.Until); err != nil {
-				return r, fmt.Errorf("give volume %s its data: %w", v.Name, err)
+				return r, fmt.Errorf("replace the data of volume %s: %w", v.Name, err)
 			}
 		}
 		if _, ok, err := a.find(ctx, api.AsideName(v.Name, job.Until)); err != nil {
@@ -187,6 +187,7 @@ func (a *Agent) setAside(ctx context.Context, v api.JobVolume, until time.Time) 
 			err = own.takeData(to.Dir)
 		}
 		if err != nil {
+			a.removeEmpty(ctx, name) // otherwise it would be listed as having the data
 			return nil, fmt.Errorf("set the data of volume %s aside: %w", v.Name, err)
 		}
 	}

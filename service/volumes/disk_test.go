@@ -1,0 +1,41 @@
+package volumes_test
+
+import (
+	"strings"
+	"testing"
+
+	"shoal/internal/api"
+)
+
+func TestVolumeOnItsOwnDisk(t *testing.T) {
+	scenarios{
+		"a restore in place is refused before the service stops": func(w *world) {
+			w.backedUp(0)
+			w.locked(func() { w.nodes["n1"].dirs["data"].mounted = true })
+			if err := w.restore("data", api.BackupRequest{Force: true}); err == nil || !strings.Contains(err.Error(), "a disk is mounted") {
+				w.t.Errorf("restore: %v", err)
+			}
+		},
+		"no data moves or fails over onto a disk": func(w *world) {
+			w.withCopy(nil)
+			w.rest()
+			w.locked(func() { w.nodes["n2"].dir("data").mounted = true })
+			for _, err := range []error{w.move("data", "n2"), w.failOver("data", "n2", true)} {
+				if err == nil || !strings.Contains(err.Error(), "a disk is mounted") {
+					w.t.Errorf("%v", err)
+				}
+			}
+		},
+		"the service stops while an old disk hides its data": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.rest()
+			w.locked(func() { w.nodes["n1"].dirs["data"].hidden = true })
+			w.await("the service has stopped", func() bool { return len(w.runsOn("db")) == 0 })
+			w.never("db")
+			w.shows("data", api.VolumeStateMissing, "Unmount the disk")
+			w.locked(func() { w.nodes["n1"].dirs["data"].hidden = false })
+			w.runs("db", "n1")
+			w.rest()
+		},
+	}.run(t)
+}
