@@ -99,7 +99,8 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 			return nil, err
 		}
 		if others := slices.DeleteFunc(volumes.GroupOf(u).Names(), func(o string) bool { return o == name }); len(others) > 0 && r.Target.URL != "" {
-			started.Warnings = append(started.Warnings, "volume "+strings.Join(others, ", ")+" of the same service is not in this backup: its backups are made at other times")
+			started.Warnings = append(started.Warnings,
+				"volume "+strings.Join(others, ", ")+" of the same service is not in this backup: its backups are made at other times")
 		}
 		if plan.Every > 0 {
 			started.Warnings = append(started.Warnings, plan.Target.ScheduleWarnings()...)

@@ -3,6 +3,7 @@ package volumes_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"shoal/internal/api"
 )
@@ -24,6 +25,11 @@ func TestVolumeOnItsOwnDisk(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), "a disk is mounted") {
 					w.t.Errorf("%v", err)
 				}
+			}
+			w.lose("n1")
+			time.Sleep(time.Hour)
+			if v := w.volume("data"); v.Home != "n1" {
+				w.t.Errorf("the volume has failed over automatically: %+v", v)
 			}
 		},
 		"the service stops while an old disk hides its data": func(w *world) {

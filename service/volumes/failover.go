@@ -39,8 +39,8 @@ func (p *planner) failOver(g Group) bool {
 	return true
 }
 
-// confirmFailover reports whether a node really has the replicas that the record lists, and no other node
-// has better data.
+// confirmFailover reports whether a node really has the replicas that the record lists and can promote them, and
+// no other node has better data.
 func (p *planner) confirmFailover(g Group, to string) bool {
 	confirmed := true
 	for _, u := range g {
@@ -50,8 +50,8 @@ func (p *planner) confirmFailover(g Group, to string) bool {
 				p.reconcile(u, nodeID, facts[nodeID])
 			}
 		}
-		_, answered := facts[to]
-		confirmed = confirmed && answered && !u.Changed()
+		f, answered := facts[to]
+		confirmed = confirmed && answered && !f.Mounted && !u.Changed()
 	}
 	return confirmed
 }

@@ -88,6 +88,15 @@ func TestReplicasOfTwoVolumes(t *testing.T) {
 				w.t.Errorf("%+v, %+v", data, wal)
 			}
 		},
+		"without the service, the others stay together after one has moved": func(w *world) {
+			w.withCopy([]option{mounts("cache"), mounts("wal")})
+			w.rest()
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.must(w.move("cache", "n3"))
+			time.Sleep(time.Hour)
+			w.copied("wal", "n2")
+		},
 		"without the service, they go with the label": func(w *world) {
 			w.withCopy([]option{mounts("wal")})
 			w.rest()

@@ -148,7 +148,7 @@ func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
 	}
 	f, answered := facts[u.Home]
 	// A user who removes the volume of a removed service wants to start empty, unless the data has a replica.
-	lost := f.Lost != "" || s.mayHaveMoved(u) || u.hasCopy() && (!f.Exists || s.LossAtHome(u, f) != "")
+	lost := f.Lost != "" || s.mayHaveMoved(u) && f.Driver == "" || u.hasCopy() && (!f.Exists || s.LossAtHome(u, f) != "")
 	if u.Home != "" && (!answered || f.HasData && f.Driver == "" || lost) {
 		return location{Home: u.Home, Created: u.Created || f.Exists}
 	}

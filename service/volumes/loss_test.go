@@ -1,6 +1,7 @@
 package volumes_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -437,5 +438,46 @@ func TestRedeployingDoesNotGiveUpDataOnANodeThatIsDown(t *testing.T) {
 		w.never("db")
 		w.reconnect("n2")
 		w.runs("db", "n2")
+	})
+}
+
+func TestRemovedVolumeMayGetADriverWhileANodeIsDown(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		w.deploy("db", "n1", mounts("data"))
+		w.rest()
+		w.lose("n3")
+		w.removeService("db")
+		time.Sleep(time.Minute)
+		w.removeByHand("n1", "data")
+		w.forgetData("data")
+		time.Sleep(2 * time.Minute)
+		w.locked(func() { w.nodes["n1"].dir("data").driver = "nfs" })
+		w.create("db", mounts("data"))
+		w.await("the volume is shared", func() bool { return w.volume("data").State == api.VolumeShared })
+	})
+}
+
+// TestFailedMoveGoesBackToAnOlderHome: release fffd74c reports no identity for a volume that is empty on purpose.
+func TestFailedMoveGoesBackToAnOlderHome(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		w.downgrade("n1")
+		w.deploy("db", "n1", mounts("data"), mounts("sockets"))
+		time.Sleep(time.Minute)
+		w.locked(func() {
+			w.fault = func(_ string, job api.VolumeJob, _ bool) error {
+				if job.Final { // the application has removed its socket as it stopped
+					w.nodes["n1"].dirs["sockets"].data = nil
+					w.nodes["n2"].dirs[copyPrefix+"sockets"].data = nil
+					delete(w.latest, "sockets")
+				}
+				if job.Kind == api.JobActivate {
+					return errors.New("no space left on device")
+				}
+				return nil
+			}
+		})
+		w.must(w.move("data", "n2"))
+		w.ends("data", true, "no space left")
+		w.runs("db", "n1")
 	})
 }

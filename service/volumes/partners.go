@@ -11,7 +11,7 @@ import (
 
 // partners are the volumes with replicas from one transfer.
 type partners struct {
-	firstUnused *Use
+	firstUnused map[string]*Use // by home
 	// lost have lost their data, and restoring are getting a backup's. Both may still need a failover.
 	lost, restoring []*Use
 }
@@ -31,7 +31,7 @@ func (s *Survey) findPartners() {
 			}
 			t := transfer{c.NodeID, c.At.UnixNano()}
 			if all[t] == nil {
-				all[t] = &partners{}
+				all[t] = &partners{firstUnused: map[string]*Use{}}
 			}
 			all[t].add(u)
 		}
@@ -46,13 +46,13 @@ func (p *partners) add(u *Use) {
 	if u.Operation != nil && u.Operation.Kind == api.OperationRestore {
 		p.restoring = append(p.restoring, u)
 	}
-	switch {
+	switch first := p.firstUnused[u.Home]; {
 	case len(u.Users) > 0:
-	case p.firstUnused == nil:
-		p.firstUnused = u
+	case first == nil:
+		p.firstUnused[u.Home] = u
 	default:
-		p.firstUnused.with = appendNew(p.firstUnused.with, u)
-		u.with = appendNew(u.with, p.firstUnused)
+		first.with = appendNew(first.with, u)
+		u.with = appendNew(u.with, first)
 	}
 }
 

@@ -198,8 +198,8 @@ func (p *planner) oldHomeHasData(g Group, op *api.VolumeOperation) bool {
 	for _, u := range g {
 		facts, _ := p.ask(op.From, u.Name, askAgain, "go back", op.ID)
 		f, answered := facts[op.From]
-		// LossAtHome detects a volume that was created again only on the present home.
-		isRecreated := u.Created && !f.HasData && f.Data.IsUnset()
+		// LossAtHome detects a volume that was created again only on the present home. Release fffd74c cannot tell.
+		isRecreated := p.hasDataSafety(op.From) && u.Created && !f.HasData && f.Data.IsUnset()
 		hasAll = hasAll && answered && !isRecreated && p.LossAtHome(u, f) == ""
 	}
 	return hasAll

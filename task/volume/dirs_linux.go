@@ -148,7 +148,11 @@ func (a *Agent) removeEmpty(ctx context.Context, name string) {
 	if err != nil || !ok || v.hasData() {
 		return
 	}
-	stays := exists(v.beside(unmountedFile)) || a.Engine.RemoveVolume(ctx, name) != nil
+	lacksDisk := exists(v.beside(unmountedFile))
+	if lacksDisk {
+		_ = v.forgetRecord() // otherwise the disk's return makes this node a former home again, which gets no replica
+	}
+	stays := lacksDisk || a.Engine.RemoveVolume(ctx, name) != nil
 	if stays && !v.left() {
 		_ = atomicfile.Write(v.beside(leftFile), nil, 0o600) // no task is sent here anyway
 	}

@@ -277,6 +277,9 @@ func TestMissingDiskReturns(t *testing.T) {
 		},
 		"failover and move back": func(h *host) {
 			do(h, api.VolumeJob{Kind: api.JobSetAside, Until: occasion})
+			if f := h.facts(); !f.Data.IsUnset() || exists(filepath.Join(h.data("data"), "..", recordFile)) {
+				h.Fatalf("the former home keeps the identity of its missing disk: %+v", f)
+			}
 			h.putCopy("data", "v", "rows")
 			do(h, api.VolumeJob{Kind: api.JobActivate, Version: "v", Until: occasion.Add(time.Hour)})
 		},
