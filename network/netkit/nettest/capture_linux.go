@@ -6,6 +6,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -59,11 +60,10 @@ func Open(t testing.TB, iface string) (*Capture, error) {
 		for {
 			n, err := c.file.Read(buf)
 			if err != nil {
+				c.drain(fd, buf)
 				return
 			}
-			c.mu.Lock()
-			c.heard = append(c.heard, buf[:n]...)
-			c.mu.Unlock()
+			c.record(buf[:n])
 		}
 	}()
 	t.Cleanup(c.stop)
@@ -72,9 +72,30 @@ func Open(t testing.TB, iface string) (*Capture, error) {
 
 func htons(v uint16) uint16 { return v<<8 | v>>8 }
 
+func (c *Capture) record(packet []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.heard = append(c.heard, packet...)
+}
+
+// drain records the packets that still wait in the socket. On a busy machine, the reader may be far behind.
+func (c *Capture) drain(fd int, buf []byte) {
+	for began := time.Now(); time.Since(began) < maxDrainTime; {
+		n, err := unix.Read(fd, buf)
+		if err != nil {
+			return
+		}
+		c.record(buf[:n])
+	}
+}
+
+// maxDrainTime ends a capture whose traffic never pauses.
+const maxDrainTime = 5 * time.Second
+
 func (c *Capture) stop() {
-	_ = c.file.Close()
+	_ = c.file.SetReadDeadline(time.Now()) // it fails only if the capture was stopped before
 	<-c.done
+	_ = c.file.Close()
 }
 
 // Heard reports whether some text was captured so far.
