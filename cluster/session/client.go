@@ -80,8 +80,9 @@ type Client struct {
 	newest  newestTerm
 	reads   atomic.Uint64 // counts those that have received something from a leader
 
-	refused atomic.Pointer[replacedError] // the leader that the node does not follow; nil during a session
-	removed atomic.Bool                   // see Removed
+	refused  atomic.Pointer[replacedError] // the leader that the node does not follow; nil during a session
+	removed  atomic.Bool                   // see Removed
+	refusals refusals                      // only Run uses it
 }
 
 func NewClient(cfg ClientConfig) *Client {
@@ -125,7 +126,7 @@ func (c *Client) Run(ctx context.Context) error {
 			pause = minPause
 		}
 		pause = min(pause, c.longestPause(err))
-		c.noteRemoval(err)
+		c.noteRemoval(err, time.Now())
 		c.log.Info("session lost; reconnecting", zap.Error(err), zap.Duration("pause", pause))
 		// Jitter keeps a thousand nodes from connecting to a new leader at once.
 		if !notify.Sleep(ctx, pause/2+rand.N(pause)) {

@@ -31,7 +31,12 @@ func TestUpgrade(t *testing.T) {
 	u := &upgrade{hosts: bed.Hosts(), managers: managers, web: everywhere(t, bed.Hosts(), "web")}
 	var flows []*flow
 	for _, h := range bed.Hosts() {
-		quiet(t, h, `ERROR\tcluster\.(port\.)?raft\t`, writtenByNewer) // the first while managers restart
+		// The first two occur while managers restart, and hand over the lead.
+		expected := []string{`ERROR\tcluster\.(port\.)?raft\t`, `cannot save changes to .*(not the leader|leadership)`, writtenByNewer}
+		if h == worker { // the last release logs this if it joins, and first reaches a manager that is behind
+			expected = append(expected, `this node was removed from the swarm`)
+		}
+		quiet(t, h, expected...)
 		flows = append(flows, startFlow(t, bed.Client(), url(h, "8080")))
 	}
 	served(t, bed.Client(), byIPv6(url(worker, "8080")), 4)

@@ -1,0 +1,28 @@
+package session
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+)
+
+func TestOnlyLastingRefusalsAreLoggedAsRemoval(t *testing.T) {
+	core, logs := observer.New(zap.ErrorLevel)
+	c := &Client{log: zap.New(core)}
+	refusal, began := errors.New("refused: it "+refusedAsRemoved), time.Now()
+	refuse := func(after time.Duration, wantLogged int) {
+		t.Helper()
+		c.noteRemoval(refusal, began.Add(after))
+		if logs.Len() != wantLogged {
+			t.Fatalf("after %s, %d errors are logged, want %d", after, logs.Len(), wantLogged)
+		}
+	}
+	refuse(0, 0)
+	c.removed.Store(false) // another manager has accepted the node
+	refuse(time.Hour, 0)
+	refuse(time.Hour+removalDelay, 1)
+	refuse(2*time.Hour, 1)
+}
