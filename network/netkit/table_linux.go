@@ -125,7 +125,11 @@ func (t *Table) Verify() (repaired bool, err error) {
 		return false, nil
 	}
 	defer t.forgetElements()
-	if c, err := t.compare(); err != nil || c.empty() {
+	c, err := t.compare()
+	if errors.Is(err, errRulesetBusy) {
+		return false, nil // as while the engine starts; callers verify again after each change, and periodically
+	}
+	if err != nil || c.empty() {
 		return false, err
 	}
 	return true, t.converge()

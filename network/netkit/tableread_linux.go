@@ -8,6 +8,8 @@ import (
 	"github.com/google/nftables"
 )
 
+var errRulesetBusy = errors.New("the ruleset changes faster than it can be read")
+
 // read loads the table from the kernel; live is nil if there is none. Several dumps are
 // consistent only if nothing changed meanwhile, and the library does not report that a dump
 // was interrupted; the ruleset's generation shows both.
@@ -37,7 +39,7 @@ func (t *Table) read() error {
 		}
 		before = after
 	}
-	return fmt.Errorf("read nftables table %s: the ruleset changes faster than it can be read", t.name)
+	return fmt.Errorf("read nftables table %s: %w", t.name, errRulesetBusy)
 }
 
 // compare reads the table back and returns how it differs from want. It keeps nothing of what
