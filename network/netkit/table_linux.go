@@ -43,6 +43,8 @@ type Table struct {
 	// shares its maps. Within a call, it may be what was read.
 	live *observed
 	sock *sockets
+
+	postponed postponements
 }
 
 // NewTable returns a table; it reads and writes nothing yet.
@@ -126,8 +128,8 @@ func (t *Table) Verify() (repaired bool, err error) {
 	}
 	defer t.forgetElements()
 	c, err := t.compare()
-	if errors.Is(err, errRulesetBusy) {
-		return false, nil // as while the engine starts; callers verify again after each change, and periodically
+	if t.postponed.excuses(err) {
+		return false, nil
 	}
 	if err != nil || c.empty() {
 		return false, err

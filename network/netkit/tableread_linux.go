@@ -10,6 +10,23 @@ import (
 
 var errRulesetBusy = errors.New("the ruleset changes faster than it can be read")
 
+// maxPostponements is how many verifications in a row may find the ruleset busy before that is an error.
+const maxPostponements = 3
+
+// postponements counts those verifications. The ruleset is busy for a moment while the engine starts, and callers
+// verify again after each change. If it stays busy, the table is never repaired, and the operator has to know.
+type postponements int
+
+// excuses reports whether a verification that has ended with err is only postponed.
+func (p *postponements) excuses(err error) bool {
+	if !errors.Is(err, errRulesetBusy) {
+		*p = 0
+		return false
+	}
+	*p++
+	return *p <= maxPostponements
+}
+
 // read loads the table from the kernel; live is nil if there is none. Several dumps are
 // consistent only if nothing changed meanwhile, and the library does not report that a dump
 // was interrupted; the ruleset's generation shows both.

@@ -243,7 +243,7 @@ func TestSeveralVolumes(t *testing.T) {
 			w.plant("n2", "b")
 			w.plant("n3", "c")
 			w.create("db", mounts("a"), mounts("b"), mounts("c"))
-			w.waits("db", "brings them together")
+			w.waits("db", `"shoal volume move c n1" brings them together`)
 			for _, name := range []string{"b", "c"} {
 				w.must(w.move(name, "n1"))
 				w.ends(name, false, "to n1")
