@@ -128,13 +128,26 @@ func TestThousandCallsOneUpdate(t *testing.T) {
 		for range 1000 {
 			w.call(id)
 			time.Sleep(60 * time.Millisecond)
+			// A round may begin at this very instant. Let it finish: a call that conflicts with it is tried again,
+			// and the refused attempt would count as a write.
+			synctest.Wait()
 		}
 		time.Sleep(time.Minute)
 		w.runs("shop_web", "b")
 		w.runs("shop_worker", "b")
 		w.runs("blog_web", "a")
-		if updates, _ := controltest.Audited(t, w.Control, before); len(updates) != 2 || w.asked > 22 || w.View().Index-index > 70 {
-			t.Errorf("%q, after %d questions and %d writes", updates, w.asked, w.View().Index-index)
+		updates, _ := controltest.Audited(t, w.Control, before)
+		if len(updates) != 2 {
+			t.Errorf("want one update of each of two services, got %q", updates)
+		}
+		hook, _ := w.View().Hooks.Get(id)
+		rounds := int(hook.Done)
+		if most := int(time.Minute/hookapi.Pause) + 1; rounds > most || w.asked != rounds {
+			t.Errorf("%d rounds asked the registry %d times, want at most %d rounds that ask once each", rounds, w.asked, most)
+		}
+		// A round stores that it was asked for, that it began, and that it is done.
+		if got, want := int(w.View().Index-index), 3*rounds+len(updates); got != want {
+			t.Errorf("%d writes in %d rounds, want %d", got, rounds, want)
 		}
 	})
 }
