@@ -225,7 +225,7 @@ func (r *Raft) proposalError(err error) error {
 	default:
 		// Leadership lost with the entry in flight, a shutdown, or a failed write.
 		// The entry may be on disk in each case.
-		return &UnknownOutcomeError{Cause: err}
+		return &UnknownOutcomeError{Cause: err, LeaderChanged: errors.Is(err, raft.ErrLeadershipLost)}
 	}
 }
 

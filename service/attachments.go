@@ -85,7 +85,7 @@ func (t *leaderState) assignAttachments(ctx context.Context, v *store.View) {
 	}
 	// The caller has timed out by now and will ask again. If the outcome is unknown,
 	// the addresses stay leased while this manager leads.
-	t.log.Error("cannot save the addresses of containers", zap.Error(err))
+	t.log.Log(store.LogLevel(err), "cannot save the addresses of containers", zap.Error(err))
 }
 
 // admit leases the requested address, or the next free one.

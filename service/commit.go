@@ -237,7 +237,7 @@ func (t *leaderState) failed(ctx context.Context, steps []step, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	t.log.Error("cannot save changes to services", zap.Int("steps", len(steps)), zap.Error(err))
+	t.log.Log(store.LogLevel(err), "cannot save changes to services", zap.Int("steps", len(steps)), zap.Error(err))
 	v, again := t.store.View(), time.Now().Add(retryDelay)
 	for _, s := range steps {
 		t.delayQueue.set(s.serviceID, again)

@@ -25,7 +25,11 @@ const (
 // UnknownOutcomeError means that a change was proposed, but this node does not know
 // its outcome: it may take effect, now or later, or never. Retry only idempotent
 // changes.
-type UnknownOutcomeError struct{ Cause error }
+type UnknownOutcomeError struct {
+	Cause error
+	// LeaderChanged is set if the cause is that this node lost its leadership, and not a failed write.
+	LeaderChanged bool
+}
 
 func (e *UnknownOutcomeError) Error() string {
 	return fmt.Sprintf("the outcome of the change is not known, it may or may not take effect: %v", e.Cause)

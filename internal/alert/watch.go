@@ -107,7 +107,7 @@ func (w Watcher) update(ctx context.Context, id string, change func(*api.Receive
 		return nil
 	})
 	if err != nil && ctx.Err() == nil {
-		w.Control.Log.Error("cannot save the messages of a receiver of alerts", zap.Error(err))
+		w.Control.Log.Log(store.LogLevel(err), "cannot save the messages of a receiver of alerts", zap.Error(err))
 	}
 	return err == nil
 }

@@ -75,7 +75,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		if err := c.commit(ctx, p); err == nil {
 			crew.assign(ctx, p.work)
 		} else if ctx.Err() == nil && !errors.Is(err, store.ErrConflict) {
-			c.log.Error("cannot save changes to volumes", zap.Error(err))
+			c.log.Log(store.LogLevel(err), "cannot save changes to volumes", zap.Error(err))
 			wait = retryDelay
 		}
 		timer.Reset(wait)

@@ -31,7 +31,7 @@ func TestUpgrade(t *testing.T) {
 	u := &upgrade{hosts: bed.Hosts(), managers: managers, web: everywhere(t, bed.Hosts(), "web")}
 	var flows []*flow
 	for _, h := range bed.Hosts() {
-		// The first two occur while managers restart, and hand over the lead.
+		// The first occurs while managers restart. The last release logs the second when it transfers its leadership.
 		expected := []string{`ERROR\tcluster\.(port\.)?raft\t`, `cannot save changes to .*(not the leader|leadership)`, writtenByNewer}
 		if h == worker { // the last release logs this if it joins, and first reaches a manager that is behind
 			expected = append(expected, `this node was removed from the swarm`)
