@@ -84,7 +84,7 @@ func partialFlag() *flags.Flag {
 
 func restoreFlags() flags.Set {
 	return targetFlags(
-		backupIDFlag(),
+		flags.Text("backup", "", "ID of the backup (default the last one; required if that is empty or far smaller, and a service mounts the volume)"),
 		partialFlag(),
 		flags.Text("to", "", "Name of the volume that gets the data (default the same)"),
 		flags.Text("node", "", "Node that becomes its home (default the present one)"),
