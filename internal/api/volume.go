@@ -123,6 +123,8 @@ type VolumeCopy struct {
 	// Frozen is set from the first refusal of a shrunk volume, this one or one that is replicated with it, until a
 	// transfer succeeds. Such a replica may be weeks old, whatever the last transfer has failed with.
 	Frozen bool `json:",omitempty"`
+	// OnDisk is set if a disk is mounted on the volume's directory on that node. The replica cannot be promoted then.
+	OnDisk bool `json:",omitempty"`
 	// Unwanted is set if the copy is to be deleted.
 	Unwanted bool `json:",omitempty"`
 }

@@ -154,7 +154,13 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	for _, u := range g {
 		c := u.editCopy(nodeID)
 		if r.err == nil {
-			*c = api.VolumeCopy{NodeID: nodeID, At: r.at.UTC().Add(-r.Age), TriedAt: r.at.UTC(), Warning: strings.Join(r.Warnings, "; ")}
+			*c = api.VolumeCopy{
+				NodeID:  nodeID,
+				At:      r.at.UTC().Add(-r.Age),
+				TriedAt: r.at.UTC(),
+				Warning: strings.Join(r.Warnings, "; "),
+				OnDisk:  c.OnDisk,
+			}
 			u.Bytes = r.Bytes[u.Name]
 			continue
 		}

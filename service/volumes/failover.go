@@ -84,6 +84,17 @@ func (g Group) newestReplica() (nodeID string) {
 	return nodeID
 }
 
+// onDisk returns a volume whose replica on a node cannot be promoted, because a disk is mounted on the volume's
+// directory there; nil if there is none.
+func (g Group) onDisk(nodeID string) *Use {
+	for _, u := range g {
+		if c, _ := u.CopyOn(nodeID); c.OnDisk {
+			return u
+		}
+	}
+	return nil
+}
+
 // stayingTask returns a task that is taken to serve on, with the data of a group, while its node is cut off;
 // nil if there is none. A failover would discard what it writes.
 func (s *Survey) stayingTask(g Group) *api.Task {
@@ -96,7 +107,7 @@ func (s *Survey) stayingTask(g Group) *api.Task {
 }
 
 // BestCopy returns the node whose copies should take the place of a group's home: the newest among those
-// where its services may run, or else among all. It is "" if no node that is up has complete ones.
+// that can be promoted where its services may run, or else among all. It is "" if no node that is up has complete ones.
 func (s *Survey) BestCopy(g Group) (nodeID string) {
 	suitable, fits := s.suitable(g), false
 	for _, c := range g[0].Copies {
@@ -105,7 +116,8 @@ func (s *Survey) BestCopy(g Group) (nodeID string) {
 			continue
 		}
 		n := s.node(c.NodeID)
-		if ok := suitable(n) && n.Spec.Availability == swarm.NodeAvailabilityActive; nodeID == "" || ok && !fits || ok == fits && at.After(g.CopiedAt(nodeID)) {
+		ok := suitable(n) && n.Spec.Availability == swarm.NodeAvailabilityActive && g.onDisk(c.NodeID) == nil
+		if nodeID == "" || ok && !fits || ok == fits && at.After(g.CopiedAt(nodeID)) {
 			nodeID, fits = c.NodeID, ok
 		}
 	}

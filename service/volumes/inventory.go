@@ -148,6 +148,9 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 	if p.identifies(nodeID) {
 		u.reconcileReplica(nodeID, f.Replica)
 	}
+	if c, listed := u.CopyOn(nodeID); listed && nodeID != u.Home && c.OnDisk != f.Mounted {
+		u.editCopy(nodeID).OnDisk = f.Mounted
+	}
 }
 
 // reconcileReplica changes the record of a volume to agree with the replica that a node has; nil for none.

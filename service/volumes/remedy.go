@@ -23,6 +23,9 @@ func (s *Survey) Remedy(g Group) string {
 	case to == "":
 		return fmt.Sprintf("there is no volume replica: if the node is lost, \"shoal volume update --force --home NODE %s\" starts empty", u.Name)
 	}
+	if blocked := g.onDisk(to); blocked != nil {
+		return fmt.Sprintf("a disk is mounted on volume %s on %s, so there is no failover until you unmount the disk", blocked.Name, s.NodeName(to))
+	}
 	text := fmt.Sprintf("\"shoal volume failover %s\" promotes the volume replica of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), s.NodeName(to))
 	if t := s.stayingTask(g); t != nil {
 		return fmt.Sprintf("%s has the label %s and may still be serving, so there is no automatic failover; %s", s.taskName(t), api.StayLabel, text)
