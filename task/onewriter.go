@@ -86,14 +86,11 @@ func (l *loop) keepsWriting(serviceID, volume string) bool {
 	return false
 }
 
-// writes reports whether the task mounts a volume with write access, or may do so.
+// writes reports whether the task mounts a volume with write access.
 func (e *entry) writes(volume string) bool {
 	if e.container != nil && slices.Contains(e.container.Writes, volume) {
 		return true
 	}
-	if e.assignment == nil {
-		return e.container != nil && !e.seen // the engine's list has no mounts, so it may until it is inspected
-	}
 	a := e.assignment // a container that is being started has not been inspected yet
-	return a.Revision != nil && slices.Contains(api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot), volume)
+	return a != nil && a.Revision != nil && slices.Contains(api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot), volume)
 }

@@ -1,6 +1,7 @@
 package task_test
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,4 +119,41 @@ func TestOneWriterAfterDaemonRestart(t *testing.T) {
 		pass(6 * time.Second)
 		m.expect(t, "new", swarm.TaskStateRunning, "")
 	})
+}
+
+// A leftover container that the engine cannot inspect is never removed. It must hold up only the volumes that it mounts.
+func TestOneWriterWithContainerThatCannotBeInspected(t *testing.T) {
+	for name, c := range map[string]struct {
+		readOnly bool
+		state    swarm.TaskState
+		err      string
+	}{
+		"writer": {state: swarm.TaskStateReady, err: api.WaitsForWriter("data", "old")},
+		"reader": {readOnly: true, state: swarm.TaskStateRunning},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				damaged := false
+				fail := func(op, taskID string) error {
+					if damaged && op == "Inspect" && taskID == "old" {
+						return errors.New("RWLayer of container is unexpectedly nil")
+					}
+					return nil
+				}
+				e, m := fake.New(fake.Config{Fail: fail}), newManagers()
+				cfg := task.Config{Executor: e, Report: m.report}
+				w, end := run(t, cfg)
+				w.Set(stateWith(writer{id: "old", service: "gone", slot: 1, desired: swarm.TaskStateRunning, readOnly: c.readOnly}))
+				settle()
+				end()
+
+				damaged = true
+				w, end = run(t, cfg)
+				defer end()
+				w.Set(stateWith(writer{id: "new", service: "db", slot: 1, desired: swarm.TaskStateRunning, alone: true}))
+				pass(time.Hour)
+				m.expect(t, "new", c.state, c.err)
+			})
+		})
+	}
 }

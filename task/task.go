@@ -89,6 +89,8 @@ type Container struct {
 	TaskID string // listed
 	Phase  Phase  // listed
 	Health Health // listed
+	// Writes has the names of the volumes that it mounts with write access.
+	Writes []string // listed
 
 	PID        int
 	StopSignal string // as the engine names it; "" for SIGTERM
@@ -109,8 +111,6 @@ type Container struct {
 	// nothing to look for. PortError names those that must accept connections and do not.
 	Listening *api.Listening
 	PortError string
-	// Writes has the names of the volumes that it mounts with write access.
-	Writes []string
 	// ImageVolumes are the image's volumes below its mount points.
 	ImageVolumes []api.ImageVolume
 	// Warning is what Create returned; "" if the container was found otherwise.

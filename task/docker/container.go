@@ -34,7 +34,9 @@ func (e *Executor) List(ctx context.Context, clusterID string) ([]task.Container
 	var cs []task.Container
 	for _, c := range found {
 		if id := c.Labels[labelTaskID]; id != "" {
-			cs = append(cs, task.Container{ID: c.ID, TaskID: id, Phase: phase(c.State), Health: listedHealth(c.Status)})
+			cs = append(cs, task.Container{
+				ID: c.ID, TaskID: id, Phase: phase(c.State), Health: listedHealth(c.Status), Writes: writtenVolumes(c.Mounts),
+			})
 		}
 	}
 	has := func(taskID string) bool {

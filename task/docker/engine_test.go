@@ -39,7 +39,7 @@ func TestEngine(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *bench){
 		"Ends": testEnds, "Adoption": testAdoption, "Mapping": testMapping, "Description": testDescription, "Taken port": testTakenPort,
 		"Grown network": testGrownNetwork, "Other volume options": testOtherVolumeOptions, "Volumes in scope": testVolumesInScope,
-		"Resolver": testResolver,
+		"Resolver": testResolver, "Listed volumes": testListedVolumes,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newBench(t, host)) })
 	}

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -85,5 +86,24 @@ func testVolumesInScope(t *testing.T, b *bench) {
 	w.Set(s)
 	if got := b.await(t, a.Task.ID, swarm.TaskStateRejected); !strings.Contains(got.Err, "belongs to stack shop_b") {
 		t.Errorf("the task has volumes of another stack: %+v", got)
+	}
+}
+
+// testListedVolumes checks that the list names the volumes that a container writes. After a restart of the daemon,
+// the one-writer rule has nothing else until the container is inspected.
+func testListedVolumes(t *testing.T, b *bench) {
+	written := "written-" + b.cluster
+	w, _ := b.work(t, "")
+	s, a := b.state("exec busybox sleep 1000", func(s *swarm.ServiceSpec, _ *api.Task) {
+		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{
+			{Type: mount.TypeVolume, Source: written, Target: "/written"},
+			{Type: mount.TypeVolume, Source: "read-" + b.cluster, Target: "/read", ReadOnly: true},
+		}
+	})
+	w.Set(s)
+	b.await(t, a.Task.ID, swarm.TaskStateRunning)
+	listed, err := b.List(t.Context(), b.cluster)
+	if err != nil || len(listed) != 1 || !slices.Equal(listed[0].Writes, []string{written}) {
+		t.Errorf("listed %+v, %v; want one container that writes %s", listed, err, written)
 	}
 }

@@ -161,7 +161,7 @@ func (e *Engine) List(_ context.Context, clusterID string) ([]task.Container, er
 	var cs []task.Container
 	for _, c := range e.containers {
 		if c.clusterID == clusterID {
-			cs = append(cs, task.Container{ID: c.ID, TaskID: c.TaskID, Phase: c.Phase, Health: c.Health})
+			cs = append(cs, task.Container{ID: c.ID, TaskID: c.TaskID, Phase: c.Phase, Health: c.Health, Writes: c.Writes})
 		}
 	}
 	slices.SortFunc(cs, func(a, b task.Container) int { return cmp.Compare(a.ID, b.ID) })
