@@ -251,7 +251,9 @@ func (n *node) send(job api.VolumeJob) (r api.JobResult, err error) {
 			replica.at = time.Now()
 		}
 		to.dirs[copyPrefix+v.Name] = replica
-		r.Bytes[v.Name] = 1
+		if replica.data != nil {
+			r.Bytes[v.Name] = 1
+		}
 	}
 	return r, nil
 }

@@ -481,3 +481,20 @@ func TestFailedMoveGoesBackToAnOlderHome(t *testing.T) {
 		w.runs("db", "n1")
 	})
 }
+
+// TestFailoverDoesNotGoBackToAnEmptyOlderHome: release fffd74c would start the service on the empty volume.
+func TestFailoverDoesNotGoBackToAnEmptyOlderHome(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		w.downgrade("n1")
+		w.withCopy(nil, "shoal.copies.failover=0s")
+		w.failJobs(api.JobActivate, false)
+		w.lose("n1")
+		w.crash("n1")
+		w.empty("n1", "data")
+		w.reaches("data", api.PhaseArriving)
+		w.reconnect("n1")
+		w.never("db")
+		w.failJobs("", false)
+		w.runs("db", "n2")
+	})
+}

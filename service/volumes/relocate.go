@@ -198,8 +198,10 @@ func (p *planner) oldHomeHasData(g Group, op *api.VolumeOperation) bool {
 	for _, u := range g {
 		facts, _ := p.ask(op.From, u.Name, askAgain, "go back", op.ID)
 		f, answered := facts[op.From]
-		// LossAtHome detects a volume that was created again only on the present home. Release fffd74c cannot tell.
-		isRecreated := p.hasDataSafety(op.From) && u.Created && !f.HasData && f.Data.IsUnset()
+		// LossAtHome detects a volume that was created again only on the present home. Release fffd74c reports no
+		// identity, so only the size at the last transfer tells such a volume from one that is empty on purpose.
+		expectsData := p.hasDataSafety(op.From) || u.Bytes > 0
+		isRecreated := expectsData && u.Created && !f.HasData && f.Data.IsUnset()
 		hasAll = hasAll && answered && !isRecreated && p.LossAtHome(u, f) == ""
 	}
 	return hasAll
