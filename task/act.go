@@ -71,6 +71,8 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 		var id, warning string
 		if id, warning, r.err = x.Create(ctx, s, a); r.err == nil {
 			r.container = &Container{ID: id, TaskID: r.id, Phase: Created, Warning: warning}
+			// The assignment may be gone before the first inspection, and the one-writer rule still needs these.
+			r.container.Writes = api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot)
 		}
 		return
 	case start:

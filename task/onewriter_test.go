@@ -1,6 +1,7 @@
 package task_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -153,6 +154,36 @@ func TestOneWriterWithContainerThatCannotBeInspected(t *testing.T) {
 				w.Set(stateWith(writer{id: "new", service: "db", slot: 1, desired: swarm.TaskStateRunning, alone: true}))
 				pass(time.Hour)
 				m.expect(t, "new", c.state, c.err)
+			})
+		})
+	}
+}
+
+// The managers may give up a task before its new container has been inspected for the first time.
+func TestOneWriterWithContainerThatWasNeverInspected(t *testing.T) {
+	for name, c := range map[string]struct {
+		start        time.Duration
+		inspectFails bool
+	}{
+		"the engine cannot inspect it": {inspectFails: true},
+		"it is still starting":         {start: 10 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fail := func(op, taskID string) error {
+				if c.inspectFails && op == "Inspect" && taskID == "old" {
+					return context.DeadlineExceeded
+				}
+				return nil
+			}
+			scenario(t, fake.Config{Start: c.start, Fail: fail}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
+				w.Set(stateWith(writer{id: "old", service: "gone", slot: 1, desired: swarm.TaskStateRunning}))
+				settle()
+				w.Set(stateWith(writer{id: "new", service: "db", slot: 1, desired: swarm.TaskStateRunning, alone: true}))
+				pass(5 * time.Second)
+				if started := e.Calls("Start"); len(started) != 1 {
+					t.Errorf("started %q, want only the old task", started)
+				}
+				m.expect(t, "new", swarm.TaskStateReady, api.WaitsForWriter("data", "old"))
 			})
 		})
 	}
