@@ -356,3 +356,20 @@ func TestArrivedDataIsRemovedBeforeItsTask(t *testing.T) {
 		t.Errorf("a task without the data: %v", err)
 	}
 }
+
+// TestInventoryReportsDiskBesideReplica: a volume that a user has created for a disk has no record, but the leader
+// needs to know that the replica on this node cannot be promoted.
+func TestInventoryReportsDiskBesideReplica(t *testing.T) {
+	h := newHost(t)
+	h.putCopy("data", "v1", "rows")
+	_, err := h.CreateVolume(t.Context(), "data", nil)
+	must(t, err)
+	if f := h.facts(); f.Mounted {
+		t.Errorf("without a disk: %+v", f)
+	}
+	must(t, unix.Mount(treetest.Tmpfs(t, "1m"), h.data("data"), "", unix.MS_BIND, ""))
+	t.Cleanup(func() { _ = unix.Unmount(h.data("data"), 0) })
+	if f := h.facts(); !f.Mounted || f.Replica == nil {
+		t.Errorf("with a disk: %+v", f)
+	}
+}

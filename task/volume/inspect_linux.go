@@ -147,6 +147,14 @@ func (a *Agent) inventory(ctx context.Context) (api.NodeVolumes, error) {
 			out.Volumes[v.name] = f
 		}
 	}
+	// A volume that a user has created for a disk has no record, but the disk prevents a failover to the replica.
+	for _, found := range all {
+		v := local{found, found.Name}
+		if f := out.Volumes[v.name]; f.Replica != nil && !exists(v.beside(recordFile)) {
+			f.Mounted = v.facts().Mounted
+			out.Volumes[v.name] = f
+		}
+	}
 	for _, t := range trashAmong(all) {
 		if !t.empty {
 			out.Trash = append(out.Trash, t.TrashEntry)
