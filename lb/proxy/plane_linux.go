@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 
 	"shoal/lb"
 	"shoal/network/netkit"
@@ -46,6 +47,9 @@ type Plane struct {
 
 	buffers sync.Pool      // of bufferSize bytes
 	work    sync.WaitGroup // every other goroutine of the plane
+
+	// acceptWarning is shared by all ports, because they run out of file descriptors together.
+	acceptWarning rate.Sometimes
 }
 
 // key is a port on an address of the host, or on all of an IP version.
@@ -97,7 +101,8 @@ type server interface {
 func New(log *zap.Logger, takes func(lb.Port) bool, ask func(service string)) *Plane {
 	p := &Plane{
 		log: log, takes: takes, ask: ask, wanted: map[key]lb.Port{}, ports: map[key]server{}, traffic: map[key]*traffic{}, refused: map[key]error{},
-		buffers: sync.Pool{New: func() any { return new([bufferSize]byte) }},
+		buffers:       sync.Pool{New: func() any { return new([bufferSize]byte) }},
+		acceptWarning: rate.Sometimes{Interval: warnInterval},
 	}
 	p.life, p.cut = context.WithCancel(context.Background())
 	return p

@@ -22,7 +22,7 @@ import (
 const (
 	// descriptorPause is the pause before a retry when file descriptors have run out.
 	descriptorPause = 50 * time.Millisecond
-	// warnInterval is the least time between a port's warnings that its clients wait.
+	// warnInterval is the least time between two warnings that clients wait.
 	warnInterval = time.Minute
 )
 
@@ -77,7 +77,6 @@ func (s *tcpPort) close() {
 }
 
 func (s *tcpPort) accept() {
-	var warned time.Time
 	for {
 		client, spare, err := s.acceptOne()
 		switch {
@@ -86,10 +85,10 @@ func (s *tcpPort) accept() {
 			continue
 		case errors.Is(err, net.ErrClosed):
 			return
-		case time.Since(warned) > warnInterval:
-			warned = time.Now()
-			s.plane.log.Warn("cannot accept connections; clients wait", zap.Stringer("address", s.listener.Addr()), zap.Error(err))
 		}
+		s.plane.acceptWarning.Do(func() {
+			s.plane.log.Warn("cannot accept connections; clients wait", zap.Stringer("address", s.listener.Addr()), zap.Error(err))
+		})
 		select {
 		case <-s.closed:
 		case <-time.After(descriptorPause):

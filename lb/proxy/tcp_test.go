@@ -432,7 +432,7 @@ func TestNoDescriptors(t *testing.T) {
 	}
 	tasks.Wait()
 	if logged.Len() > 1 {
-		t.Errorf("it was said %d times", logged.Len())
+		t.Errorf("want one warning, got %v", logged.All())
 	}
 }
 
