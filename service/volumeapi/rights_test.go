@@ -60,6 +60,8 @@ func TestTokenSeesItsStack(t *testing.T) {
 		if err != nil || previews[0].Refused == "" {
 			t.Fatalf("preview with %s: %+v, %v", name, previews, err)
 		}
+		// The token's name is random, and may contain the node's.
+		previews[0].Refused = strings.ReplaceAll(previews[0].Refused, shop.Caller().Name, "NAME")
 		lacks(t, "a preview", previews, "blog_secret", "n1")
 	}
 }
