@@ -24,8 +24,10 @@ type Faults struct {
 	Portal bool `json:"portal,omitempty"`
 }
 
-// portalScript answers a connection, and reads on so that closing it sends no reset.
-const portalScript = `printf 'HTTP/1.1 302 Found\r\nLocation: http://portal.example/login\r\nContent-Length: 0\r\n\r\n'; cat >/dev/null`
+// portalScript answers a connection, and reads on so that closing it sends no reset. It waits for the first byte
+// of the request, because Go's HTTP client drops a connection on which an answer comes earlier.
+const portalScript = `busybox head -c 1 >/dev/null; ` +
+	`printf 'HTTP/1.1 302 Found\r\nLocation: http://portal.example/login\r\nContent-Length: 0\r\n\r\n'; cat >/dev/null`
 
 // SetFaults replaces the faults of the site's router. It keeps its mappings.
 func (s *Site) SetFaults(ctx context.Context, f Faults) error {
