@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"shoal/cluster/ca"
 	"shoal/cluster/store"
 	"shoal/internal/access"
@@ -90,6 +92,16 @@ func nameTaken(c *control.Control, name string) bool {
 	return taken
 }
 
+// UnknownCertificateError means that the cluster has signed a client's certificate, but this manager does not have
+// its token. The token was removed, or it was created a moment ago.
+type UnknownCertificateError struct{ Name string }
+
+func (e *UnknownCertificateError) Error() string {
+	return "the certificate of " + e.Name + " was removed"
+}
+
+func (e *UnknownCertificateError) Unwrap() error { return errdefs.ErrUnauthenticated }
+
 // VerifyClient returns the client that the certificates belong to. It verifies them with the roots
 // that the cluster currently trusts: those from before a rotation of the root are rejected, and so
 // is a certificate whose token was removed.
@@ -106,7 +118,7 @@ func VerifyClient(c *control.Control, chain []*x509.Certificate) (access.Caller,
 	caller := access.Caller{Means: access.Certificate, ID: client.Token, Name: client.Name}
 	if client.Token != "" {
 		if _, ok := v.Tokens.Get(client.Token); !ok {
-			return access.Caller{}, control.Unauthenticated("the certificate of %s was removed", client.Name)
+			return access.Caller{}, &UnknownCertificateError{Name: client.Name}
 		}
 	}
 	return caller, nil

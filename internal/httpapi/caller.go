@@ -145,27 +145,36 @@ func (s *server) authenticate(r *request) error {
 
 var errNoTokens = errdefs.ErrUnavailable.WithMessage("this node is not a manager and cannot check tokens: use the address of a manager, or leave the token out on the machine itself")
 
-// tokenLag is how long a token may take to reach this manager after another one made it.
+// tokenLag is how long a token, certificate or webhook may take to reach this manager after the leader created it.
 const tokenLag = time.Second
 
-func (s *server) identifyToken(ctx context.Context, text string) (access.Caller, error) {
+func (s *server) identifyToken(ctx context.Context, text string) (known access.Caller, err error) {
+	state := s.awaitState(ctx, func(state *control.Control) bool {
+		known, err = state.Authenticate(text)
+		return !errors.Is(err, control.ErrUnknownToken)
+	})
+	if state == nil {
+		return access.Caller{}, errNoTokens
+	}
+	return known, err
+}
+
+// awaitState looks for something in this manager's copy of the state, and returns that copy; nil if this node is
+// not a manager. A follower repeats the search for up to tokenLag, until found returns true.
+func (s *server) awaitState(ctx context.Context, found func(*control.Control) bool) *control.Control {
 	ctx, cancel := context.WithTimeout(ctx, tokenLag)
 	defer cancel()
 	look := time.NewTicker(leaderLook)
 	defer look.Stop()
 	for {
-		c := s.node.Replica()
-		if c == nil {
-			return access.Caller{}, errNoTokens
-		}
-		known, err := c.Authenticate(text)
-		if !errors.Is(err, control.ErrUnknownToken) || s.node.Control() != nil {
-			return known, err
+		state := s.node.Replica()
+		if state == nil || found(state) || s.node.Control() != nil {
+			return state
 		}
 		select {
 		case <-look.C:
 		case <-ctx.Done():
-			return access.Caller{}, err
+			return state
 		}
 	}
 }

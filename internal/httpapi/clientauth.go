@@ -55,6 +55,11 @@ func (g *clusterAuth) TakesTokens() bool {
 	return c != nil && (c.HasTokens() || c.View().Hooks.Len() > 0)
 }
 
+// IsFollower implements ClientAuth.
+func (g *clusterAuth) IsFollower() bool {
+	return g.node.Replica() != nil && g.node.Control() == nil
+}
+
 // APICertificate implements ClientAuth. It caches the certificate for each set of
 // names.
 func (g *clusterAuth) APICertificate(name string, local net.IP) (*tls.Certificate, error) {

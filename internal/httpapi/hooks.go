@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/internal/api"
+	"shoal/internal/control"
 	"shoal/service/hookapi"
 )
 
@@ -22,12 +23,16 @@ const (
 // hookCall answers everybody who knows a hook's secret. The manager that was asked checks that with its own copy of
 // the state, so the leader never hears of others.
 func (s *server) hookCall(w http.ResponseWriter, r *request) error {
-	state, id := s.node.Replica(), r.named()
+	id := r.named()
+	var h *api.Hook
+	state := s.awaitState(r.Context(), func(state *control.Control) (found bool) {
+		h, found = state.View().Hooks.Get(id)
+		return found
+	})
 	if state == nil {
 		return errNoGuard
 	}
-	h, ok := state.View().Hooks.Get(id)
-	if !ok {
+	if h == nil {
 		return errdefs.ErrNotFound.WithMessage(`there is no such hook: "shoal hook ls" shows their addresses`)
 	}
 	if err := verifyCall(w, r, h); err != nil {

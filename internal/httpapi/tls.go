@@ -29,6 +29,9 @@ type ClientAuth interface {
 	// TakesTokens reports whether clients may come without a certificate, and show a token with
 	// each request.
 	TakesTokens() bool
+	// IsFollower reports whether this node is a manager that does not lead. Its copy of the state may
+	// not have a token or certificate yet that the leader has just created.
+	IsFollower() bool
 }
 
 const (

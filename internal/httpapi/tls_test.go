@@ -51,6 +51,8 @@ func (g *fakeGuard) VerifyClient(chain []*x509.Certificate) (access.Caller, erro
 
 func (g *fakeGuard) TakesTokens() bool { return false }
 
+func (g *fakeGuard) IsFollower() bool { return false }
+
 func selfSigned(name string) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

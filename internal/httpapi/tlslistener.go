@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"maps"
@@ -13,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/clusterapi"
 	"shoal/internal/connlimit"
 )
 
@@ -60,13 +62,7 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 		ClientAuth:   tls.RequireAnyClientCert,
 		// Not verified by the library, which would need the roots when the daemon
 		// starts.
-		VerifyConnection: func(cs tls.ConnectionState) error {
-			if len(cs.PeerCertificates) == 0 {
-				return nil // see GetConfigForClient
-			}
-			_, err := auth.VerifyClient(cs.PeerCertificates)
-			return err
-		},
+		VerifyConnection: func(cs tls.ConnectionState) error { return l.admit(cs.PeerCertificates) },
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			var local net.IP
 			if a, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok {
@@ -79,7 +75,7 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 	withTokens := l.config.Clone()
 	withTokens.ClientAuth = tls.RequestClientCert
 	l.config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		if auth.TakesTokens() {
+		if auth.TakesTokens() || auth.IsFollower() {
 			return withTokens, nil
 		}
 		return nil, nil
@@ -87,6 +83,38 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 	l.tasks.Go(l.accept)
 	l.tasks.Go(func() { l.recheck(recheck) })
 	return l
+}
+
+var errCertificateRequired = errors.New("the client has no certificate, and the cluster has no tokens")
+
+// admit returns an error if a client may not complete its handshake. A follower waits briefly before it refuses a
+// client whose certificate, or the cluster's first token, may still be on its way from the leader.
+func (l *tlsListener) admit(chain []*x509.Certificate) error {
+	deadline := time.Now().Add(tokenLag)
+	for {
+		err := l.verify(chain)
+		var unknown *clusterapi.UnknownCertificateError
+		mayBeNew := errors.Is(err, errCertificateRequired) || errors.As(err, &unknown)
+		if !mayBeNew || !l.auth.IsFollower() || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-time.After(leaderLook):
+		case <-l.closed:
+			return err
+		}
+	}
+}
+
+func (l *tlsListener) verify(chain []*x509.Certificate) error {
+	if len(chain) > 0 {
+		_, err := l.auth.VerifyClient(chain)
+		return err
+	}
+	if !l.auth.TakesTokens() {
+		return errCertificateRequired
+	}
+	return nil
 }
 
 func (l *tlsListener) accept() {

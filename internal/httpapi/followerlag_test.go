@@ -1,0 +1,127 @@
+package httpapi
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/clusterapi"
+	"shoal/cluster/store"
+	"shoal/internal/access"
+	"shoal/internal/api"
+	"shoal/internal/control"
+)
+
+// laggingGuard is a follower that learns of a client's token or certificate only after it has looked for it twice.
+type laggingGuard struct {
+	fakeGuard
+	catchesUp bool
+	lookups   atomic.Int32
+}
+
+func (g *laggingGuard) knowsClient() bool { return g.lookups.Add(1) > 2 && g.catchesUp }
+
+func (g *laggingGuard) IsFollower() bool { return true }
+
+func (g *laggingGuard) TakesTokens() bool { return g.knowsClient() }
+
+func (g *laggingGuard) VerifyClient([]*x509.Certificate) (access.Caller, error) {
+	if !g.knowsClient() {
+		return access.Caller{}, &clusterapi.UnknownCertificateError{Name: "ann"}
+	}
+	return access.Caller{Means: access.Certificate, Name: "ann"}, nil
+}
+
+// TestFollowerWaitsForNewCredentials: a script creates a token or certificate, and uses it at once on another manager.
+func TestFollowerWaitsForNewCredentials(t *testing.T) {
+	for name, c := range map[string]struct{ hasCertificate, catchesUp bool }{
+		"the cluster's first token": {catchesUp: true},
+		"a new certificate":         {hasCertificate: true, catchesUp: true},
+		"a cluster without tokens":  {},
+		"a removed certificate":     {hasCertificate: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			config := &tls.Config{InsecureSkipVerify: true}
+			if c.hasCertificate {
+				cert, err := selfSigned("ann")
+				if err != nil {
+					t.Fatal(err)
+				}
+				config.Certificates = []tls.Certificate{*cert}
+			}
+			err := readGreeting(t, &laggingGuard{catchesUp: c.catchesUp}, config)
+			if c.catchesUp && err != nil {
+				t.Errorf("the client was refused: %v", err)
+			}
+			if !c.catchesUp && (err == nil || !strings.Contains(err.Error(), "bad certificate")) {
+				t.Errorf("got %v, want a refused handshake", err)
+			}
+		})
+	}
+}
+
+// readGreeting connects to a listener that sends one byte to the client that it admits.
+func readGreeting(t *testing.T, auth ClientAuth, config *tls.Config) error {
+	t.Helper()
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := newTLSListener(tcp, auth, time.Hour, zap.NewNop())
+	defer l.Close()
+	go func() {
+		if conn, err := l.Accept(); err == nil {
+			_, _ = io.WriteString(conn, "!")
+			_ = conn.Close()
+		}
+	}()
+	conn, err := tls.Dial("tcp", l.Addr().String(), config)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = io.ReadFull(conn, make([]byte, 1))
+	return err
+}
+
+// laggingNode is a follower whose copy of the state catches up when it is read for the third time.
+type laggingNode struct {
+	*fakeNode
+	reads   atomic.Int32
+	catchUp func()
+}
+
+func (n *laggingNode) Replica() *control.Control {
+	if n.reads.Add(1) == 3 {
+		n.catchUp()
+	}
+	return n.fakeNode.Replica()
+}
+
+func TestFollowerWaitsForNewHook(t *testing.T) {
+	h := newHarness(t, noEngine)
+	h.found()
+	state := h.node.Control()
+	h.node.alone = state
+	h.node.set(h.node.Status(), nil)
+	h.handler.(*server).node = &laggingNode{fakeNode: h.node, catchUp: func() {
+		hook := &api.Hook{Meta: api.Meta{ID: "new"}, HookSpec: api.HookSpec{Name: "shop", Stack: "shop"}, Secret: "right"}
+		if err := state.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(hook) }); err != nil {
+			t.Error(err)
+		}
+	}}
+	// Only a manager that has found the webhook can say that the secret is wrong.
+	status, _, body := h.call("POST", api.HookPath("new")+"?token=wrong", "")
+	if status != http.StatusUnauthorized || !strings.Contains(body, "does not fit the hook's secret") {
+		t.Errorf("got %d %s, want the secret to be checked", status, body)
+	}
+}
