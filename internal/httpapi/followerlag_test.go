@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"shoal/cluster/clusterapi"
 	"shoal/cluster/store"
@@ -91,6 +92,54 @@ func readGreeting(t *testing.T, auth ClientAuth, config *tls.Config) error {
 	defer conn.Close()
 	_, err = io.ReadFull(conn, make([]byte, 1))
 	return err
+}
+
+// TestDroppedConnectionStopsWaiting: the limit on unauthenticated connections only bounds the work of a follower
+// if a connection that made room for another stops waiting for its certificate.
+func TestDroppedConnectionStopsWaiting(t *testing.T) {
+	cert, err := selfSigned("ann")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	guard := &pausingGuard{paused: make(chan struct{}), resume: make(chan struct{})}
+	core, logged := observer.New(zap.DebugLevel)
+	l := newTLSListener(tcp, guard, time.Hour, zap.New(core))
+	defer l.Close()
+	conn, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*cert}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	<-guard.paused
+	for range maxUnauthPerAddr {
+		l.unauth.Add(conn.LocalAddr(), func() {})
+	}
+	close(guard.resume)
+	for logged.Len() == 0 { // until the handshake has been refused, which its timeout guarantees
+		time.Sleep(time.Millisecond)
+	}
+	if n := guard.verified.Load(); n != 1 {
+		t.Errorf("the certificate was verified %d times, want no repetition after the connection was dropped", n)
+	}
+}
+
+// pausingGuard is a follower that does not know a client's certificate, and pauses during the first verification.
+type pausingGuard struct {
+	laggingGuard
+	paused, resume chan struct{}
+	verified       atomic.Int32
+}
+
+func (g *pausingGuard) VerifyClient(chain []*x509.Certificate) (access.Caller, error) {
+	if g.verified.Add(1) == 1 {
+		close(g.paused)
+		<-g.resume
+	}
+	return g.laggingGuard.VerifyClient(chain)
 }
 
 // laggingNode is a follower whose copy of the state catches up when it is read for the third time.

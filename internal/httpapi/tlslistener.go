@@ -16,6 +16,7 @@ import (
 
 	"shoal/cluster/clusterapi"
 	"shoal/internal/connlimit"
+	"shoal/internal/notify"
 )
 
 // tlsListener accepts connections of clients with a valid certificate, and closes them
@@ -60,9 +61,6 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 		CipherSuites: clientSuites,
 		NextProtos:   []string{"http/1.1"}, // HTTP/2 connections cannot be hijacked, for attach and exec
 		ClientAuth:   tls.RequireAnyClientCert,
-		// Not verified by the library, which would need the roots when the daemon
-		// starts.
-		VerifyConnection: func(cs tls.ConnectionState) error { return l.admit(cs.PeerCertificates) },
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			var local net.IP
 			if a, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok {
@@ -72,13 +70,15 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 		},
 		SessionTicketsDisabled: true, // a resumed session would use an outdated certificate
 	}
-	withTokens := l.config.Clone()
-	withTokens.ClientAuth = tls.RequestClientCert
-	l.config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+	l.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		config := l.config.Clone()
 		if auth.TakesTokens() || auth.IsFollower() {
-			return withTokens, nil
+			config.ClientAuth = tls.RequestClientCert
 		}
-		return nil, nil
+		// Not verified by the library, which would need the roots when the daemon
+		// starts.
+		config.VerifyConnection = func(cs tls.ConnectionState) error { return l.admit(hello.Context(), cs.PeerCertificates) }
+		return config, nil
 	}
 	l.tasks.Go(l.accept)
 	l.tasks.Go(func() { l.recheck(recheck) })
@@ -89,20 +89,18 @@ var errCertificateRequired = errors.New("the client has no certificate, and the 
 
 // admit returns an error if a client may not complete its handshake. A follower waits briefly before it refuses a
 // client whose certificate, or the cluster's first token, may still be on its way from the leader.
-func (l *tlsListener) admit(chain []*x509.Certificate) error {
-	deadline := time.Now().Add(tokenLag)
+// ctx is canceled when the listener drops the connection.
+func (l *tlsListener) admit(ctx context.Context, chain []*x509.Certificate) error {
+	ctx, cancel := context.WithTimeout(ctx, tokenLag)
+	defer cancel()
 	for {
 		err := l.verify(chain)
 		var unknown *clusterapi.UnknownCertificateError
 		mayBeNew := errors.Is(err, errCertificateRequired) || errors.As(err, &unknown)
-		if !mayBeNew || !l.auth.IsFollower() || time.Now().After(deadline) {
+		if !mayBeNew || !l.auth.IsFollower() || ctx.Err() != nil {
 			return err
 		}
-		select {
-		case <-time.After(leaderLook):
-		case <-l.closed:
-			return err
-		}
+		notify.Sleep(ctx, leaderLook)
 	}
 }
 
@@ -132,15 +130,20 @@ func (l *tlsListener) accept() {
 				return
 			}
 		}
+		ctx, cancel := context.WithTimeout(context.Background(), handshakeTime)
 		// In the order in which they came: the limit is for those that have waited longest.
-		place := l.unauth.Add(conn.RemoteAddr(), func() { _ = conn.Close() })
-		l.tasks.Go(func() { l.handshake(conn, place) })
+		place := l.unauth.Add(conn.RemoteAddr(), func() {
+			cancel() // a handshake that waits in admit does not notice a closed connection
+			_ = conn.Close()
+		})
+		l.tasks.Go(func() {
+			defer cancel()
+			l.handshake(ctx, conn, place)
+		})
 	}
 }
 
-func (l *tlsListener) handshake(conn net.Conn, place connlimit.Place) {
-	ctx, cancel := context.WithTimeout(context.Background(), handshakeTime)
-	defer cancel()
+func (l *tlsListener) handshake(ctx context.Context, conn net.Conn, place connlimit.Place) {
 	c := &clientConn{Conn: conn, listener: l, place: place}
 	c.tls = tls.Server(c, l.config)
 	err := c.tls.HandshakeContext(ctx)
