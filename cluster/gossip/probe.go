@@ -14,7 +14,9 @@ import (
 //
 // At 30% loss, one ping or one TCP probe goes unanswered with probability 1-0.7² =
 // 0.51. For 20 pings and 9 TCP probes that makes 0.51^29, one in 300 million: half
-// a second without any answer is not packet loss.
+// a second without any answer is not packet loss. The 20 pings alone all fail once in
+// 700,000 probes, which 50 nodes run in minutes. So each round has two pings after
+// the kernel has answered, and a false DaemonDown is one in 150 million.
 const (
 	round      = 25 * time.Millisecond
 	rounds     = 20
@@ -90,7 +92,9 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 		addrs = g.addresses(p)
 		for _, addr := range addrs {
 			g.ping(p, addr)
-			if knocking && !f.host {
+			if f.host {
+				g.ping(p, addr) // only pings can still tell Alive from DaemonDown
+			} else if knocking {
 				knock(addr)
 			}
 		}
