@@ -2,11 +2,13 @@ package router
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -137,6 +139,11 @@ func answers(t *testing.T, addr string, pieces ...string) string {
 			return all.String()
 		}
 		body, err := io.ReadAll(r.Body)
+		// http.Server ends a refusal by closing the connection. TCP makes that a reset if a later piece has just arrived.
+		endsWithConnection := r.StatusCode >= 400 && r.ContentLength < 0 && len(r.TransferEncoding) == 0
+		if endsWithConnection && errors.Is(err, syscall.ECONNRESET) {
+			err = nil
+		}
 		if r.Header.Get("Date") != "" {
 			r.Header.Set("Date", "set")
 		}
