@@ -373,3 +373,21 @@ func TestInventoryReportsDiskBesideReplica(t *testing.T) {
 		t.Errorf("with a disk: %+v", f)
 	}
 }
+
+// TestDiskOnFormerHomeIsReported: the empty volume that a former home keeps cannot be replaced either.
+func TestDiskOnFormerHomeIsReported(t *testing.T) {
+	h := newHost(t)
+	_, err := h.CreateVolume(t.Context(), "data", nil)
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(filepath.Dir(h.data("data")), leftFile), nil, 0o600))
+	must(t, unix.Mount(treetest.Tmpfs(t, "1m"), h.data("data"), "", unix.MS_BIND, ""))
+	t.Cleanup(func() { _ = unix.Unmount(h.data("data"), 0) })
+	found, err := h.agent.Inspect(t.Context(), []string{"data"}, false)
+	if f := found.Volumes["data"]; err != nil || !f.Mounted || f.Exists {
+		t.Errorf("without a replica: %+v, %v", f, err)
+	}
+	h.putCopy("data", "v1", "rows")
+	if f := h.facts(); !f.Mounted || f.Exists || f.Replica == nil {
+		t.Errorf("with a replica: %+v", f)
+	}
+}

@@ -38,7 +38,7 @@ func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.
 		if err != nil {
 			return out, err
 		}
-		if f.Exists || f.Lost != "" || f.Replica != nil {
+		if f.Exists || f.Lost != "" || f.Replica != nil || f.Mounted {
 			out.Volumes[name] = f
 		}
 	}
@@ -106,11 +106,11 @@ func (v local) facts() api.VolumeFacts {
 	if v.Driver != "" {
 		return api.VolumeFacts{Exists: true, Driver: v.Driver, HostPath: v.HostPath, Labels: v.Labels}
 	}
+	mounted := v.look().Mounted
 	if v.left() {
-		return api.VolumeFacts{}
+		return api.VolumeFacts{Mounted: mounted} // the disk still keeps other data from arriving
 	}
 	r, loss := v.observe(nil)
-	mounted := v.look().Mounted
 	if loss != "" {
 		return api.VolumeFacts{Data: r.Data, Lost: loss, Mounted: mounted}
 	}
