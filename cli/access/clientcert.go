@@ -78,16 +78,19 @@ func runClientCert(ctx context.Context, cli *command.CLI, in command.Input) erro
 			return err
 		}
 	}
-	return showClientCert(cli, dir, req, cert.Expires, addr)
+	return showClientCert(cli, dir, req, cert, addr)
 }
 
-func showClientCert(cli *command.CLI, dir string, req api.ClientCertRequest, expires time.Time, addr string) error {
+func showClientCert(cli *command.CLI, dir string, req api.ClientCertRequest, cert api.ClientCert, addr string) error {
 	var p format.Page
-	p.Line("Wrote %s, %s and %s to %s, good until %s.", login.CAFile, login.CertFile, login.KeyFile, dir, expires.Format(time.RFC3339))
-	if req.Role == "" {
+	p.Line("Wrote %s, %s and %s to %s, good until %s.", login.CAFile, login.CertFile, login.KeyFile, dir, cert.Expires.Format(time.RFC3339))
+	switch {
+	case req.Role == "":
 		p.Line("Whoever has these files may do with the cluster what root may.")
-	} else {
-		p.Line("Whoever has these files has the role %s. \"shoal token rm %s\" takes it away.", req.Role, req.Name)
+	case cert.Name == "": // an older leader does not say which name it has given the certificate
+		p.Line("Whoever has these files has the role %s. To revoke the certificate, find it with \"shoal token ls\" and use \"shoal token rm\".", req.Role)
+	default:
+		p.Line("Whoever has these files has the role %s. \"shoal token rm %s\" takes it away.", req.Role, cert.Name)
 	}
 	p.Line("")
 	addr = command.ManagerAddr(&p, addr)

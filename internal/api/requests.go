@@ -144,6 +144,8 @@ type ClientCert struct {
 	Cert    string
 	CA      string
 	Expires time.Time
+	// Name is the name that "token rm" takes. It has a suffix if the requested name was in use. Release fffd74c sends none.
+	Name string `json:",omitempty"`
 }
 
 // Rebalance lists the tasks that were moved, or would be.

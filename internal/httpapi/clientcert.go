@@ -24,5 +24,5 @@ func (s *server) clientCert(w http.ResponseWriter, r *request) error {
 	}
 	s.log.Info("client certificate issued for the API", zap.String("client", cert.Name), zap.Time("until", cert.Expires.Truncate(time.Second)))
 	s.note(r.Context(), "issue", "client certificate", cert.Name)
-	return writeJSON(w, http.StatusCreated, api.ClientCert{Cert: string(cert.Cert), CA: string(cert.Roots), Expires: cert.Expires})
+	return writeJSON(w, http.StatusCreated, api.ClientCert{Cert: string(cert.Cert), CA: string(cert.Roots), Expires: cert.Expires, Name: cert.Name})
 }

@@ -36,6 +36,8 @@ func TestFromOutside(t *testing.T) {
 	certs, addr := filepath.Join(t.TempDir(), "certs"), "tcp://"+h.IP.String()+":2376"
 	contains(t, testbed.Must(t, h.Shoal("client-cert", "--out", certs, "--name", "ann", "--expiry", "1h")), addr, "docker context create shoal")
 	refused(t, h.Shoal("client-cert", "--out", certs), "exists already")
+	// The name is in use, so the command that revokes this second certificate must not name the first.
+	contains(t, testbed.Must(t, h.Shoal("client-cert", "--out", t.TempDir(), "--name", "ann", "--role", "view")), `"shoal token rm ann-`)
 
 	c, err := client.NewClientWithOpts(client.WithHost(addr), client.WithAPIVersionNegotiation(),
 		client.WithTLSClientConfig(filepath.Join(certs, "ca.pem"), filepath.Join(certs, "cert.pem"), filepath.Join(certs, "key.pem")))
