@@ -59,7 +59,8 @@ func TestUpgradeFromStoredData(t *testing.T) {
 func recordedServiceRuns(t *testing.T, h, client *testbed.Host) {
 	t.Helper()
 	// The service is pinned to the ID of its image, and each test run builds an image with another ID.
-	testbed.Eventually(t, patience, func() error { return h.Shoal("service", "inspect", "web").Err() })
+	// The leader learns the new ID only from a node that is connected, which df shows by a size in bytes.
+	shown(t, func() testbed.Result { return h.Shoal("df", "--format", "{{.Logs}}") }, "B")
 	update(t, h, "--force", "--update-parallelism", "0", "--image", testbed.WebV2, "web")
 	served(t, client, url(h, "8080"), 3)
 	for _, c := range mustLive(t, h, "web") {
