@@ -384,3 +384,21 @@ func TestMeta(t *testing.T) {
 		}
 	})
 }
+
+// After a restart, a node knows only the managers' addresses, and not that these are in the WireGuard network.
+func TestNoBroadcastOutsideWireGuard(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		inside, outside := w.hosts[1], w.hosts[2]
+		inside.underlay = true
+		w.startAll()
+		defer w.stopAll()
+		w.hosts[0].kill()
+		time.Sleep(10 * time.Second)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if inside.broadcasts != 0 || outside.broadcasts == 0 {
+			t.Errorf("the node inside has sent %d broadcasts, want none; the other %d, want some", inside.broadcasts, outside.broadcasts)
+		}
+	})
+}

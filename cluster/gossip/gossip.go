@@ -114,6 +114,8 @@ type Config struct {
 	// Reach replaces the address of a node if this one lacks its IP version. It applies to all that gossip is
 	// told, so Member.Addr is the address that works from here. It must be fast, and must not call Gossip.
 	Reach func(nodeID string, addr netip.AddrPort) netip.AddrPort
+	// Underlay says that this node's own address is in the WireGuard network between nodes.
+	Underlay bool
 	// Meta is sent to all other nodes, for example this node's version. At most 256
 	// bytes.
 	Meta string

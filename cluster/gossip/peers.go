@@ -241,6 +241,9 @@ func (g *Gossip) hint(id string, addr netip.AddrPort) {
 // receiver answers, so the interval grows with time. Addresses in the WireGuard
 // network never change.
 func (g *Gossip) broadcastPing(now time.Time) {
+	if g.cfg.Underlay { // until the managers' state has arrived, its peers are not known to be in that network
+		return
+	}
 	g.mu.Lock()
 	list, missing := g.list, false
 	for _, p := range g.peers {

@@ -46,14 +46,16 @@ type world struct {
 
 // simHost is one host with its daemon.
 type simHost struct {
-	w         *world
-	n         int
-	id        string
-	addr      netip.AddrPort
-	elsewhere bool       // no broadcast reaches it
-	earlier   bool       // its release knows no metered nodes
-	power     bool       // the kernel answers
-	sock      *simSocket // of the running daemon
+	w          *world
+	n          int
+	id         string
+	addr       netip.AddrPort
+	elsewhere  bool       // no broadcast reaches it
+	earlier    bool       // its release knows no metered nodes
+	underlay   bool       // its own address is in the WireGuard network
+	broadcasts int        // that it has sent
+	power      bool       // the kernel answers
+	sock       *simSocket // of the running daemon
 
 	g      *Gossip
 	cancel context.CancelFunc
@@ -124,9 +126,10 @@ func (h *simHost) start() {
 			}
 			return all
 		},
-		Admit:  h.w.admit,
-		Meta:   "v1",
-		Logger: zap.NewNop(),
+		Underlay: h.underlay,
+		Admit:    h.w.admit,
+		Meta:     "v1",
+		Logger:   zap.NewNop(),
 	})
 	h.w.mu.Lock()
 	s := &simSocket{h: h, addr: h.addr, packets: make(chan simPacket, 4096), streams: make(chan net.Conn, 64), closed: make(chan struct{})}
@@ -351,6 +354,7 @@ func (s *simSocket) Broadcast(b []byte) {
 	w := s.h.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	s.h.broadcasts++
 	for _, dest := range w.hosts {
 		if dest != s.h && !dest.elsewhere && w.passes(s.h, dest) {
 			w.deliver(s.h, dest, simPacket{append([]byte(nil), b...), s.addr})

@@ -192,6 +192,7 @@ func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState,
 		Advertise: func() netip.AddrPort { return advertise },
 		Peers:     func() []gossip.Peer { return gossip.PeersOf(state(), p.managers.List()) },
 		Admit:     func(nodeID string) bool { return state().Knows(nodeID) }, Reach: reach, Logger: log,
+		Underlay: id.Underlay.On(),
 	})
 	conf := cluster.NodeConfig{DataDir: dataDir, Credentials: plan.Credentials, ListenAddr: id.ListenAddr, Start: plan.Start, After: id.Epoch, Reach: reach, Links: p.hosts.Link, Logger: log}
 	if p.store != nil {
