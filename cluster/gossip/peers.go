@@ -241,7 +241,7 @@ func (g *Gossip) hint(id string, addr netip.AddrPort) {
 // receiver answers, so the interval grows with time. Addresses in the WireGuard
 // network never change.
 func (g *Gossip) broadcastPing(now time.Time) {
-	if g.cfg.Underlay { // until the managers' state has arrived, its peers are not known to be in that network
+	if g.cfg.Underlay { // until the managers' state has arrived, this node's peers are not known to be in that network
 		return
 	}
 	g.mu.Lock()

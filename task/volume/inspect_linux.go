@@ -108,7 +108,7 @@ func (v local) facts() api.VolumeFacts {
 	}
 	mounted := v.look().Mounted
 	if v.left() {
-		return api.VolumeFacts{Mounted: mounted} // the disk still keeps other data from arriving
+		return api.VolumeFacts{Mounted: mounted} // a mounted disk still prevents a move, failover or restore to this node
 	}
 	r, loss := v.observe(nil)
 	if loss != "" {
