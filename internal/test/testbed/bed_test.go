@@ -306,3 +306,16 @@ func TestRegistryIsReal(t *testing.T) {
 		t.Error("pulled from a registry that was stopped")
 	}
 }
+
+// Containers write to a test's temporary directories until their hosts are removed.
+func TestTempDirOutlivesTheBed(t *testing.T) {
+	t.Parallel()
+	Start(t, 1, WithoutEngines())
+	var dir string
+	t.Cleanup(func() { // runs just before the bed is removed
+		if _, err := os.Stat(dir); err != nil {
+			t.Errorf("the directory was removed while the bed was up: %v", err)
+		}
+	})
+	dir = t.TempDir()
+}

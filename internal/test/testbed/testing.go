@@ -107,6 +107,9 @@ func Start(t testing.TB, n int, opts ...Option) *Bed {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// A test's first TempDir registers the cleanup of all its temporary directories. Cleanups run in reverse order,
+	// so this call keeps the directories until no container can write to them any more.
+	t.TempDir()
 	t.Cleanup(func() { bed.finish(t) })
 	bed.lateGC, bed.bare = true, o.bare
 	if o.shoal { // tests of the engine alone use its own ways
