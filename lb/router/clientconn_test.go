@@ -141,7 +141,7 @@ func answers(t *testing.T, addr string, pieces ...string) string {
 		body, err := io.ReadAll(r.Body)
 		// http.Server ends a refusal by closing the connection. TCP makes that a reset if a later piece has just arrived.
 		endsWithConnection := r.StatusCode >= 400 && r.ContentLength < 0 && len(r.TransferEncoding) == 0
-		if endsWithConnection && errors.Is(err, syscall.ECONNRESET) {
+		if len(pieces) > 1 && endsWithConnection && errors.Is(err, syscall.ECONNRESET) {
 			err = nil
 		}
 		if r.Header.Get("Date") != "" {
