@@ -2,23 +2,23 @@ package store
 
 import "shoal/internal/api"
 
-// Only returns the view without the objects that see rejects: readers find no trace of them.
-// It costs nothing until it is read.
+// Only returns the view without the objects that see rejects, in every table: readers find no trace of them. Only
+// Table.Len and the keys of indexes still include them. It costs nothing until it is read.
 func (v *View) Only(see func(api.Object) bool) *View {
 	out := *v
-	out.Services = only(v.Services, see)
-	out.Revisions = only(v.Revisions, see)
-	out.Tasks = only(v.Tasks, see)
-	out.Networks = only(v.Networks, see)
-	out.Secrets = only(v.Secrets, see)
-	out.Configs = only(v.Configs, see)
-	out.Quotas = only(v.Quotas, see)
-	out.GitStacks = only(v.GitStacks, see)
-	out.Hooks = only(v.Hooks, see)
-	out.Volumes = only(v.Volumes, see)
+	for _, filter := range out.filters() {
+		*filter = see
+	}
 	return &out
 }
 
-func only[T api.Object](t Table[T], see func(api.Object) bool) Table[T] {
-	return Table[T]{rows: t.rows, see: see}
+// filters returns the filter of each table. The compiler checks their number.
+func (v *View) filters() [tableCount]*func(api.Object) bool {
+	return [...]*func(api.Object) bool{
+		&v.Clusters.see, &v.Nodes.see, &v.Services.see, &v.Revisions.see, &v.Tasks.see, &v.Networks.see,
+		&v.Secrets.see, &v.Configs.see, &v.Chunks.see, &v.Registries.see, &v.ContainerAttachments.see,
+		&v.Tokens.see, &v.Roles.see, &v.Quotas.see, &v.Policies.see, &v.Verdicts.see,
+		&v.Audits.see, &v.AuditBlocks.see, &v.AuditDeliveries.see, &v.Volumes.see, &v.Receivers.see,
+		&v.StackPreviews.see, &v.GitStacks.see, &v.Hooks.see,
+	}
 }

@@ -192,35 +192,6 @@ func Unauthenticated(format string, args ...any) error {
 	return errdefs.ErrUnauthenticated.WithMessage(fmt.Sprintf(format, args...))
 }
 
-// Visible returns what the caller may read of the cluster. What a request is checked against is in
-// View.
-func (c *Control) Visible() *store.View { return c.Sees(c.View()) }
-
-// Sees returns what the caller may read of a view. In transactions, objects that the caller names
-// are looked up there.
-func (c *Control) Sees(v *store.View) *store.View {
-	if c.rights == nil || c.rights.LogOnly || c.rights.Everywhere(access.Read, access.Services) && c.rights.Everywhere(access.Read, access.Secrets) &&
-		c.rights.Everywhere(access.Read, access.Configs) && c.rights.Everywhere(access.Read, access.Networks) {
-		return v
-	}
-	return v.Only(func(o api.Object) bool {
-		switch o := o.(type) {
-		case *api.Task:
-			return c.rights.May(access.Read, access.Services, service.StackOf(v, TaskLabels(v, o)))
-		case *api.Revision:
-			return c.rights.May(access.Read, access.Services, service.StackOf(v, o.Spec.Labels))
-		}
-		s := subjectOf(v, o)
-		return c.rights.May(access.Read, s.kind, s.stack) || c.mayUse(s)
-	})
-}
-
-// mayUse reports whether the caller's services may use an object that belongs to others.
-func (c *Control) mayUse(s subject) bool {
-	use := map[access.Kind]func(string) api.Privilege{access.Secrets: access.UseSecret, access.Configs: access.UseConfig, access.Networks: access.UseNetwork}[s.kind]
-	return use != nil && c.rights.Names(use(s.name))
-}
-
 // subject is an object as rules see it.
 type subject struct {
 	kind        access.Kind // "" for what follows from other objects, and cannot be changed by itself
