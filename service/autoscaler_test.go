@@ -142,6 +142,34 @@ func TestAutoscalerQuota(t *testing.T) {
 	})
 }
 
+// TestAutoscalerInPreview checks that a preview grows only into what the other previews of its stack leave of the quota.
+func TestAutoscalerInPreview(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.create(2, "v1", scaledBy("2-10"), func(s *swarm.ServiceSpec) { s.Labels[api.StackLabel] = "shop--a" })
+		w.update(func(tx *store.Tx) error {
+			other := api.Clone(w.service())
+			other.ID, other.Spec.Name = "other", "other"
+			other.Spec.Labels = map[string]string{api.StackLabel: "shop--b"}
+			other.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(3))}
+			err := errors.Join(tx.Put(other), tx.Put(&api.Quota{Meta: api.Meta{ID: "quota"}, Stack: "shop", QuotaLimits: api.QuotaLimits{Tasks: 8}}))
+			for _, name := range []string{"shop--a", "shop--b"} {
+				p := &api.StackPreview{Meta: api.Meta{ID: name}, Stack: name, Of: "shop"}
+				err = errors.Join(err, InheritQuota(tx, p), tx.Put(p))
+			}
+			return err
+		})
+		a, depose := w.scaler(&demand{w: w, cores: 4})
+		defer depose()
+		w.wait(time.Minute)
+		if n := api.Replicas(w.service().Spec.Mode); n != 5 {
+			t.Fatalf("%d replicas, want the 5 that the shared quota allows%s", n, w.dump())
+		}
+		if state, _ := a.Autoscaling("web"); !strings.Contains(state.Why, "which its previews share") {
+			t.Errorf("why it does not grow: %s", state.Why)
+		}
+	})
+}
+
 // TestAutoscalerOutdated checks that a decision is dropped if the service has changed since.
 func TestAutoscalerOutdated(t *testing.T) {
 	inWorld(t, 1, func(w *world) {

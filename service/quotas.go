@@ -90,9 +90,13 @@ func RunWithinQuota(tx *store.Tx, s *api.Service, r *api.Revision) error {
 		return nil
 	}
 	before := quotaUse(&tx.View, s)
-	after := quota.Sum(before, quota.Of(1, r.Spec.TaskTemplate.Resources))
+	run := quota.Of(1, r.Spec.TaskTemplate.Resources)
+	after := quota.Sum(before, run)
 	if why := quota.Refusal(q, s.Spec.Name, before, after, quota.Without(stackUse(&tx.View, q.Stack), before)); why != "" {
 		return errdefs.ErrFailedPrecondition.WithMessage(why)
+	}
+	if err := withinSharedQuota(tx, s, before, after, run); err != nil {
+		return err
 	}
 	return tx.Put(api.Clone(q)) // see WithinQuota
 }
@@ -162,6 +166,17 @@ func stackUse(v *store.View, stack string) (sum api.QuotaUse) {
 // stackUses has what stacks use in one view, so that each is added up once.
 type stackUses map[string]api.QuotaUse
 
+// of returns what stacks use together.
+func (u stackUses) of(v *store.View, stacks ...string) (sum api.QuotaUse) {
+	for _, stack := range stacks {
+		if _, ok := u[stack]; !ok {
+			u[stack] = stackUse(v, stack)
+		}
+		sum = quota.Sum(sum, u[stack])
+	}
+	return sum
+}
+
 // room returns how many replicas the quota of a service's stack allows it, and why; "" if
 // nothing limits them.
 func (u stackUses) room(v *store.View, s *api.Service) (most int, why string) {
@@ -169,10 +184,14 @@ func (u stackUses) room(v *store.View, s *api.Service) (most int, why string) {
 	if q == nil {
 		return 0, ""
 	}
-	if _, ok := u[q.Stack]; !ok {
-		u[q.Stack] = stackUse(v, q.Stack)
+	each, own := quota.Of(1, s.Spec.TaskTemplate.Resources), quotaUse(v, s)
+	most, why = quota.Room(q, each, quota.Without(u.of(v, q.Stack), own))
+	if shared, previews := sharedQuota(v, q.Stack); shared != nil {
+		if n, limit := quota.Room(shared, each, quota.Without(u.of(v, previews...), own)); limit != "" && (why == "" || n < most) {
+			return n, limit + ", which its previews share"
+		}
 	}
-	return quota.Room(q, quota.Of(1, s.Spec.TaskTemplate.Resources), quota.Without(u[q.Stack], quotaUse(v, s)))
+	return most, why
 }
 
 // WithinQuota returns an error if a change of a service, which the transaction has made,
@@ -196,6 +215,9 @@ func WithinQuota(tx *store.Tx, was, is *api.Service) error {
 	}
 	if why := quota.Refusal(q, is.Spec.Name, before, after, quota.Without(stackUse(&tx.View, q.Stack), after)); why != "" {
 		return errdefs.ErrFailedPrecondition.WithMessage(why)
+	}
+	if err := withinSharedQuota(tx, is, before, after, api.QuotaUse{}); err != nil {
+		return err
 	}
 	// Two requests that fit one by one may not fit together. As both write the quota, the
 	// second is decided anew.

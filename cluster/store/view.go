@@ -67,6 +67,14 @@ type View struct {
 // tableCount is the number of tables.
 const tableCount = 24
 
+// Stack returns the stack of a name, which need not exist.
+func (v *View) Stack(name string) api.Stack {
+	if p, ok := v.StackPreviews.One(ByName, name); ok {
+		return api.Stack{Name: name, PreviewOf: p.Of}
+	}
+	return api.Stack{Name: name}
+}
+
 // Files returns the table of secrets or of configs.
 func (v *View) Files(kind api.Kind) *Table[*api.File] {
 	if kind == api.KindSecret {

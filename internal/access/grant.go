@@ -95,15 +95,24 @@ type Grant struct {
 	previews map[string]string
 }
 
-// WithPreviews returns a grant that allows in previews what it allows in their real stacks. of has these by
+// WithPreviews returns a grant that knows which stacks are previews; see api.Stack.Matches. of has the real stacks by
 // the names of the previews.
 func (g *Grant) WithPreviews(of map[string]string) *Grant {
+	if g == nil {
+		return nil
+	}
 	out := *g
 	out.previews, out.any = of, slices.Clone(g.any)
 	for i, one := range out.any {
 		out.any[i] = one.WithPreviews(of)
 	}
 	return &out
+}
+
+// MayIn is like May for a stack that need not be what it was when the grant was made, such as a preview that does not
+// exist yet.
+func (g *Grant) MayIn(v Verb, k Kind, stack api.Stack) bool {
+	return g.WithPreviews(map[string]string{stack.Name: stack.PreviewOf}).May(v, k, stack.Name)
 }
 
 // KnowsPreview reports whether a stack was a preview when the grant was made.
@@ -148,30 +157,26 @@ func (g *Grant) May(v Verb, k Kind, stack string) bool {
 	if g != nil && g.any != nil {
 		return g.has(func(one *Grant) bool { return one.May(v, k, stack) })
 	}
-	if g.KnowsPreview(stack) && g.mayIn(v, k, g.previews[stack]) {
+	if g == nil {
 		return true
 	}
-	return g.mayIn(v, k, stack)
-}
-
-// mayIn is May for one role, and for a stack by its own name.
-func (g *Grant) mayIn(v Verb, k Kind, stack string) bool {
-	return g == nil || slices.ContainsFunc(g.Rules, func(r api.Rule) bool {
-		return covers(r.Verbs, string(v)) && covers(r.Kinds, string(k)) && reaches(v, k, r.Stacks, stack) && reaches(v, k, g.Stacks, stack)
+	of := api.Stack{Name: stack, PreviewOf: g.previews[stack]}
+	return slices.ContainsFunc(g.Rules, func(r api.Rule) bool {
+		return covers(r.Verbs, string(v)) && covers(r.Kinds, string(k)) && reaches(v, k, r.Stacks, of) && reaches(v, k, g.Stacks, of)
 	})
 }
 
 // reaches reports whether a limit to stacks leaves an object within reach.
-func reaches(v Verb, k Kind, limit []string, stack string) bool {
+func reaches(v Verb, k Kind, limit []string, stack api.Stack) bool {
 	switch {
 	case len(limit) == 0, v == Read && k.shared():
 		return true
-	case v == Read && k == Networks && stack == "":
+	case v == Read && k == Networks && stack.Name == "":
 		return true // services may join them
 	case v != Read && k == Quotas:
 		return false // those who are limited may not lift it
 	}
-	return k.inStacks() && stack != "" && slices.ContainsFunc(limit, func(p string) bool { return api.Matches(p, stack) })
+	return k.inStacks() && slices.ContainsFunc(limit, stack.Matches)
 }
 
 // MayWith reports whether one and the same role lets a caller do something, and allows a privilege.

@@ -34,12 +34,17 @@ func IsBuilt(image string) bool { return strings.HasPrefix(image, BuildRegistry+
 
 // BuildRepository returns the name, without a tag, of the images of a service. No two stacks share one.
 func BuildRepository(stack, service string) string {
+	return BuildPrefix(stack) + pathComponent(strings.TrimPrefix(service, stack+"_"))
+}
+
+// BuildPrefix returns what the names of a stack's built images have before the name of their service.
+func BuildPrefix(stack string) string {
 	dir := pathComponent(stack)
 	if dir != stack { // Shop is not shop
 		sum := sha256.Sum256([]byte(stack))
 		dir += "/" + hex.EncodeToString(sum[:8])
 	}
-	return BuildRegistry + "/" + dir + "/" + pathComponent(strings.TrimPrefix(service, stack+"_"))
+	return BuildRegistry + "/" + dir + "/"
 }
 
 // pathComponent returns a name as image references allow it.

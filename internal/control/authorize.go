@@ -38,7 +38,7 @@ func (c *Control) authorizeChange(tx *store.Tx, was, is api.Object) error {
 	case is == nil:
 		verb = access.Remove
 	}
-	if c.onlyNewData(&tx.View, was, is) || c.beginsPreview(&tx.View, is) {
+	if c.onlyNewData(&tx.View, was, is) || c.beginsPreview(&tx.View, is) || onlyInheritsQuota(was, is) {
 		return nil
 	}
 	for i, o := range []api.Object{was, is} { // an object may not move to another stack, or out of one

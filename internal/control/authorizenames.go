@@ -88,11 +88,29 @@ func (c *Control) authorizeNewName(v *store.View, s subject) error {
 	if s.stack == "" || c.rights.Everywhere(access.Create, s.kind) {
 		return nil
 	}
+	if err := c.authorizeNewStack(s); err != nil {
+		return err
+	}
 	other := stackIn(s.name, s.stack, sync.OnceValue(func() map[string]string { return c.knownStacks(v) }))
 	if other == "" {
 		return nil
 	}
 	return c.MayNot("create %s %s: names that begin with %s_ are for stack %[3]s. Choose another name, such as %s_%[2]s", s.kind, s.name, other, s.stack)
+}
+
+// authorizeNewStack refuses the first object of a stack whose name is for a preview of another stack. A token for
+// shop-* could otherwise keep shop from getting the preview shop--pr-42, or leave something behind for it.
+func (c *Control) authorizeNewStack(s subject) error {
+	stack := api.AsPreview(s.stack)
+	if !stack.IsPreview() || c.rights.MayIn(access.Create, s.kind, stack) {
+		return nil
+	}
+	known := c.knownStacks(c.View())
+	if _, exists := known[strings.ToLower(s.stack)]; exists || known[strings.ToLower(stack.PreviewOf)] == "" {
+		return nil
+	}
+	return c.MayNot("create stack %s: names that begin with %s%s are for previews of stack %[2]s. Choose another name",
+		s.stack, stack.PreviewOf, api.PreviewSeparator)
 }
 
 // sharedNames returns the names of a service on networks that are not of the caller's own stacks.
@@ -134,7 +152,8 @@ func hostnameOf(spec *swarm.ServiceSpec) string {
 }
 
 // stackIn returns whose name one is by its beginning, if that is a stack that the caller may not
-// change. Those of stack a_b are not of stack a. own is the service's stack.
+// change. Those of stack a_b are not of stack a. The names of its future previews are a stack's, too.
+// own is the service's stack.
 func stackIn(name, own string, known func() map[string]string) string {
 	name, own = strings.ToLower(name), strings.ToLower(own)
 	for i := min(len(name), MaxNameLen) - 1; i > 0; i-- { // no service has a longer name
@@ -147,6 +166,9 @@ func stackIn(name, own string, known func() map[string]string) string {
 		if stack, ok := known()[name[:i]]; ok {
 			return stack
 		}
+		if of := api.AsPreview(name[:i]).PreviewOf; of != "" && known()[of] != "" {
+			return name[:i]
+		}
 	}
 	return ""
 }
@@ -157,7 +179,7 @@ func (c *Control) knownStacks(v *store.View) map[string]string {
 	known := map[string]string{}
 	add := func(stacks ...string) {
 		for _, stack := range stacks {
-			if key := strings.ToLower(stack); stack == "" || strings.ContainsAny(stack, `*?[\`) {
+			if key := strings.ToLower(stack); stack == "" || api.IsPattern(stack) {
 				continue // no stack, or a pattern for several
 			} else if c.rights.May(access.Update, access.Services, stack) {
 				known[key] = ""

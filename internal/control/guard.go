@@ -37,9 +37,6 @@ func withinQuotas(tx *store.Tx) error {
 		if err := service.WithinQuota(tx, old, s); err != nil {
 			return err
 		}
-		if err := previewsWithinQuota(tx, old, s); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/service"
-	"shoal/service/quota"
+	"shoal/service/specs"
 )
 
 // This file gives callers in a preview the rights that they have in its real stack, and keeps them from getting more
@@ -32,11 +32,11 @@ func withPreviews(v *store.View, g *access.Grant) *access.Grant {
 // MayPreview returns an error if the caller may not make a stack the preview of another. They get rights in it, so
 // the name must not be one that others have, or are promised by a role.
 func (c *Control) MayPreview(v *store.View, of, stack string) error {
+	if !c.rights.MayIn(access.Create, access.Services, api.Stack{Name: stack, PreviewOf: of}) {
+		return c.May(access.Create, access.Services, "", of)
+	}
 	if c.rights.May(access.Create, access.Services, stack) {
 		return nil
-	}
-	if err := c.May(access.Create, access.Services, "", of); err != nil {
-		return err
 	}
 	if _, ok := v.StackPreviews.One(store.ByName, stack); ok {
 		return nil // it is newer than the grant
@@ -57,58 +57,37 @@ func (c *Control) beginsPreview(v *store.View, o api.Object) bool {
 		p, ok = v.StackPreviews.One(store.ByName, q.Stack)
 		ok = ok && q.Equal(p.Limits)
 	}
-	return ok && (c.rights.May(access.Create, access.Services, p.Of) || c.rights.May(access.Create, access.Services, p.Stack))
+	return ok && c.rights.MayIn(access.Create, access.Services, v.Stack(p.Stack))
+}
+
+// onlyInheritsQuota reports whether a preview only gets the changed limits of its real stack. The right to change these
+// is checked with the quota.
+func onlyInheritsQuota(was, is api.Object) bool {
+	a, ok := was.(*api.StackPreview)
+	b, _ := is.(*api.StackPreview)
+	if !ok || b == nil {
+		return false
+	}
+	same := api.Clone(b)
+	same.Meta, same.Limits = a.Meta, a.Limits
+	return specs.Same(a, same)
 }
 
 // authorizePreview refuses services for a preview that has ended since the caller was let in: they would stay, without
-// a quota.
+// a quota. If the preview has begun since then, the caller needs the right to change it as a preview.
 func (c *Control) authorizePreview(v *store.View, _, s *api.Service) error {
 	stack := service.StackOf(v, s.Spec.Labels)
 	if !c.rights.KnowsPreview(stack) {
+		now := v.Stack(stack)
+		if now.IsPreview() && !c.rights.MayIn(access.Create, access.Services, now) && !c.rights.MayIn(access.Update, access.Services, now) {
+			return c.MayNot("change service %s: stack %s is a preview of stack %s", s.Spec.Name, stack, now.PreviewOf)
+		}
 		return nil
 	}
 	if p, ok := v.StackPreviews.One(store.ByName, stack); !ok || p.Ending {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("preview %s has ended: deploy it again with --preview", stack))
 	}
 	return nil
-}
-
-// previewsWithinQuota returns an error if the previews of a stack would together use more than the stack's own quota
-// allows it. Those to which an administrator gave another quota do not count.
-func previewsWithinQuota(tx *store.Tx, was, is *api.Service) error {
-	v := &tx.View
-	own, ok := v.StackPreviews.One(store.ByName, service.StackOf(v, is.Spec.Labels))
-	if !ok || !hasGivenQuota(v, own) {
-		return nil
-	}
-	limit, ok := v.Quotas.One(store.ByName, own.Of)
-	if !ok {
-		return nil
-	}
-	var all api.QuotaUse
-	for p := range v.StackPreviews.All() {
-		if p.Of == own.Of && hasGivenQuota(v, p) {
-			all = quota.Sum(all, service.QuotaStatus(v, &api.Quota{Stack: p.Stack}).Used)
-		}
-	}
-	var before api.QuotaUse
-	if was != nil && service.StackOf(v, was.Spec.Labels) == own.Stack {
-		before = service.QuotaUse(v, was)
-	}
-	if !quota.Grows(limit.QuotaLimits, before, service.QuotaUse(v, is)) {
-		return nil
-	}
-	if over := quota.Exceeded(limit.QuotaLimits, all); over != "" {
-		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"the previews of stack %s may together use as much as its quota allows, which leaves no room for service %s (%s): remove one with 'shoal stack rm', or have an administrator give this one a quota of its own with 'shoal quota set %s'",
-			own.Of, is.Spec.Name, over, own.Stack))
-	}
-	return tx.Put(api.Clone(limit)) // of two requests that do not fit together, the second is decided anew
-}
-
-func hasGivenQuota(v *store.View, p *api.StackPreview) bool {
-	q, ok := v.Quotas.One(store.ByName, p.Stack)
-	return ok && q.Equal(p.Limits)
 }
 
 // previewFacts are what the audit log shows of a preview.

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -22,12 +23,12 @@ func (c *Control) SetRequester(v *store.View, s, old *api.Service) {
 	if by == nil {
 		return
 	}
-	by.Scope = c.rights.Scope(service.StackOf(v, s.Spec.Labels))
+	by.Scope = c.ScopeIn(v, service.StackOf(v, s.Spec.Labels))
 	switch {
 	case old == nil:
 	case specs.SameButScale(&old.Spec, &s.Spec) && (by.Scope != nil || !specs.Same(&old.Spec, &s.Spec)):
 		return
-	case by.Scope == nil && old.Scope() != nil && !specs.Same(&old.Spec, &s.Spec) && sameNames(&old.Spec, &s.Spec):
+	case by.Scope == nil && old.Scope() != nil && !specs.Same(&old.Spec, &s.Spec) && SameNames(&old.Spec, &s.Spec):
 		by.Scope = old.Scope() // a limit for memory says nothing about them
 	case by.Scope != nil && sameTasks(&old.Spec, &s.Spec):
 		// The tasks keep the volumes that authorizeReach leaves them, also when they start again.
@@ -40,8 +41,56 @@ func (c *Control) SetRequester(v *store.View, s, old *api.Service) {
 	s.Requester = by
 }
 
-// sameNames reports whether two specs have the same names, and the same references by name.
-func sameNames(a, b *swarm.ServiceSpec) bool {
+// ScopeIn returns what the names in a spec can mean that the caller writes for a stack; nil for anything.
+func (c *Control) ScopeIn(v *store.View, stack string) *api.Scope {
+	scope := c.rights.Scope(stack)
+	if scope == nil || !slices.ContainsFunc(scope.Stacks, api.IsPattern) {
+		return scope
+	}
+	// Nodes would take a stack such as team--api for a preview, which the pattern team-* does not cover.
+	for other := range v.Services.Keys(store.ByStack) {
+		mistaken := api.AsPreview(other).IsPreview() && !v.Stack(other).IsPreview()
+		if mistaken && !scope.Owns(other) && c.rights.May(access.Update, access.Services, other) {
+			scope.Stacks = append(scope.Stacks, other)
+		}
+	}
+	return scope
+}
+
+// KeepAuthor is called after SetRequester for a spec that the caller did not write, as in a rollback. The spec keeps the
+// limits of its author, which is nil if an earlier release did not store it.
+func (c *Control) KeepAuthor(v *store.View, s *api.Service, author *api.Requester) {
+	switch {
+	case author == nil:
+	case c.rights.Everything():
+		s.Requester = author
+	default:
+		// What the cluster does later for the caller must not have the rights of an author who has more.
+		by := c.caller.Requester()
+		if by == nil {
+			return
+		}
+		by.Scope = c.ScopeIn(v, service.StackOf(v, s.Spec.Labels))
+		if s.Requester != nil && s.Requester.Scope != nil && by.Scope != nil {
+			by.Scope = s.Requester.Scope // SetRequester has added the volumes that the tasks keep
+		}
+		by.Scope = by.Scope.Intersect(author.Scope)
+		s.Requester = by
+	}
+}
+
+// KeepScope is like KeepAuthor for a spec that has parts from several authors: it adds the limits of one of them.
+func KeepScope(s *api.Service, scope *api.Scope) {
+	if scope == nil || s.Requester == nil {
+		return
+	}
+	by := api.Clone(s.Requester)
+	by.Scope = by.Scope.Intersect(scope)
+	s.Requester = by
+}
+
+// SameNames reports whether two specs have the same names, and the same references by name.
+func SameNames(a, b *swarm.ServiceSpec) bool {
 	names := func(s *swarm.ServiceSpec) any {
 		c := s.TaskTemplate.ContainerSpec
 		return []any{s.TaskTemplate.Networks, c.Hostname, c.Mounts, c.Secrets, c.Configs, api.HTTPLabels(s.Labels), api.CanaryLabels(s.Labels), s.Labels[api.StackLabel]}
@@ -70,7 +119,7 @@ func (c *Control) AsRequester(s *api.Service) (*Control, error) {
 		if stack := service.StackOf(v, s.Spec.Labels); stack != "" {
 			g.Stacks = []string{stack}
 		}
-		return &Control{core: c.core, rights: g}, nil
+		return &Control{core: c.core, rights: withPreviews(v, g)}, nil
 	}
 	by.caller.Expires = c.Now().Add(time.Minute)
 	var err error
@@ -87,7 +136,7 @@ func (c *Control) MayReturn(v *store.View, s *api.Service) error {
 	was := api.Clone(s)
 	was.Spec, was.Requester = *s.Previous, s.PreviousRequester
 	g := access.InScope("the previous version", was.Requester.Scope)
-	return (&Control{core: c.core, rights: g}).authorizeRoutes(v, s, was)
+	return (&Control{core: c.core, rights: withPreviews(v, g)}).authorizeRoutes(v, s, was)
 }
 
 // RecordRollback adds an automatic rollback to the audit log, with the name of the requester whose

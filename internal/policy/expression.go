@@ -24,15 +24,15 @@ const (
 
 var errSteps = fmt.Errorf("it takes more than %d steps", maxSteps)
 
-// values are what a condition can refer to.
-func values(s Subject) map[string]any {
+// values are what a condition can refer to. stack is one of the names of the subject's stack.
+func values(s Subject, stack string) map[string]any {
 	spec := swarm.ServiceSpec{}
 	if s.Spec != nil {
 		spec = *s.Spec
 	}
 	steps := 0
 	out := map[string]any{
-		"spec": spec, "stack": s.Stack, "image": ImageName(s.Image),
+		"spec": spec, "stack": stack, "preview": s.Stack.IsPreview(), "image": ImageName(s.Image),
 		stepName: func() (bool, error) {
 			if steps++; steps > maxSteps {
 				return false, errSteps
@@ -82,7 +82,7 @@ func compile(text string) (*vm.Program, error) {
 	if strings.TrimSpace(text) == "" || len(text) > maxExpr {
 		return nil, fmt.Errorf("must have 1 to %d bytes", maxExpr)
 	}
-	env := values(Subject{})
+	env := values(Subject{}, "")
 	p, err := expr.Compile(text, expr.Env(env), expr.AsBool(), expr.MaxNodes(maxNodes), expr.Patch(lenient{env}), expr.Patch(counted{}))
 	var at *file.Error
 	if errors.As(err, &at) {
@@ -94,13 +94,22 @@ func compile(text string) (*vm.Program, error) {
 	return p, nil
 }
 
-// meets evaluates a condition.
+// meets evaluates a condition. A preview has to meet it under its own name and under that of its real stack.
 func meets(text string, s Subject) (bool, error) {
 	p, err := compile(text)
 	if err != nil {
 		return false, err
 	}
-	out, err := expr.Run(p, values(s))
+	for _, stack := range s.Stack.Names() {
+		if ok, err := evaluate(p, values(s, stack)); !ok {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+func evaluate(p *vm.Program, env map[string]any) (bool, error) {
+	out, err := expr.Run(p, env)
 	if err != nil {
 		var at *file.Error
 		if errors.As(err, &at) {

@@ -23,10 +23,10 @@ const RuleRequire = "require"
 // Subject is what policies look at: an image of a service that is to be created or changed. Conditions
 // are about the container's own image and the spec, so other images have NewSpec unset.
 type Subject struct {
-	Stack string
-	// Clients is the stack whose clients the service gets, as the new version of another one; "" if
+	Stack api.Stack
+	// Clients is the stack whose clients the service gets, as the new version of another one; none if
 	// that is its own.
-	Clients string
+	Clients api.Stack
 	Image   string // as in Spec
 	Spec    *swarm.ServiceSpec
 	// NewImage and NewSpec say what changed. Rules about the rest are not asked again.
@@ -62,9 +62,24 @@ func SignersID(s api.Signers) string {
 
 // Covers reports whether a policy concerns a service. An image without a name may be any.
 func Covers(p *api.PolicySpec, s Subject) bool {
+	stacks := s.Stack.Names()
+	if s.Clients.Name != "" {
+		stacks = append(stacks, s.Clients.Names()...)
+	}
+	named := func(stack string) bool { return slices.Contains(p.Stacks, stack) }
+	return (len(p.Stacks) == 0 || slices.ContainsFunc(stacks, named)) &&
+		(len(p.Images) == 0 || ImageName(s.Image) == "" || s.imageMatches(p.Images))
+}
+
+// imageMatches reports whether the subject's image fits one of the patterns. An image that was built for a preview also
+// counts under the name that it would have in the real stack.
+func (s Subject) imageMatches(patterns []string) bool {
 	name := ImageName(s.Image)
-	return (len(p.Stacks) == 0 || slices.Contains(p.Stacks, s.Stack) || s.Clients != "" && slices.Contains(p.Stacks, s.Clients)) &&
-		(len(p.Images) == 0 || name == "" || matchAny(p.Images, name))
+	if matchAny(patterns, name) {
+		return true
+	}
+	service, built := strings.CutPrefix(name, api.BuildPrefix(s.Stack.Name))
+	return built && s.Stack.IsPreview() && matchAny(patterns, api.BuildPrefix(s.Stack.PreviewOf)+service)
 }
 
 // NeedsFacts reports whether a policy's rules are about more than the image's name.
@@ -72,7 +87,7 @@ func NeedsFacts(p *api.PolicySpec) bool { return p.Signers.Any() || p.MaxSeverit
 
 // CheckSpec returns which rules a service breaks that need no facts.
 func CheckSpec(p *api.Policy, s Subject) (out []api.PolicyProblem) {
-	if s.NewImage && len(p.Spec.Registries) > 0 && !matchAny(p.Spec.Registries, ImageName(s.Image)) {
+	if s.NewImage && len(p.Spec.Registries) > 0 && !s.imageMatches(p.Spec.Registries) {
 		out = append(out, problem(p, s, "registry", "only images from %s may run here: push it there", strings.Join(p.Spec.Registries, ", ")))
 	}
 	if !s.NewSpec {

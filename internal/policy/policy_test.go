@@ -64,7 +64,7 @@ func TestConditions(t *testing.T) {
 		{"none(spec.TaskTemplate.ContainerSpec.Mounts, .Type == 'bind')", false, true},
 		{"spec.TaskTemplate.RestartPolicy.Condition == 'any'", false, false},
 	} {
-		ok, err := meets(test.text, Subject{Spec: limited, Stack: "shop", Image: "nginx:1"})
+		ok, err := meets(test.text, Subject{Spec: limited, Stack: api.Stack{Name: "shop"}, Image: "nginx:1"})
 		if ok != test.has || err != nil {
 			t.Errorf("%s: got %v, %v", test.text, ok, err)
 		}

@@ -98,7 +98,7 @@ func plain(text string) string {
 		return "there is no field " + m[2] + fieldsOf(words().types[m[1]])
 	}
 	if m := noName.FindStringSubmatch(text); m != nil {
-		return "there is no " + m[1] + ": a condition begins with spec, stack or image"
+		return "there is no " + m[1] + ": a condition begins with spec, stack, preview or image"
 	}
 	if m := mismatched.FindStringSubmatch(text); m != nil {
 		return m[1] + " cannot be used with " + plainTypes(m[2])

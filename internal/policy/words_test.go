@@ -12,7 +12,7 @@ func TestErrorsOfConditions(t *testing.T) {
 		"true &&\nspec.Foo == 1": "line 2, column 6: there is no field Foo: there are Name, ",
 		`any(spec.TaskTemplate.ContainerSpec.Mounts, {.Typ == "bind"})`: "line 1, column 47: there is no field Typ: there are Type, Source, ",
 		`spec.Labels.a.b == "x"`: "line 1, column 15: there is no field b in text",
-		`foo.Name == 1`:          "line 1, column 1: there is no foo: a condition begins with spec, stack or image",
+		`foo.Name == 1`:          "line 1, column 1: there is no foo: a condition begins with spec, stack, preview or image",
 		`spec.Labels == "x"`:     "line 1, column 13: == cannot be used with a map and text",
 		`spec.Name > 5`:          "line 1, column 11: > cannot be used with text and a number",
 		`spec.TaskTemplate.ContainerSpec.StopGracePeriod > "5s"`: "line 1, column 49: > cannot be used with a number and text",

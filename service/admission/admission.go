@@ -21,6 +21,7 @@ import (
 type Decision struct {
 	checked bool
 	by      policiesState
+	stack   api.Stack // as it was when the policies were chosen
 	// problems are those of policies that only warn. They replace what was known of the
 	// service's new images, its spec or both.
 	problems []api.PolicyProblem
@@ -60,7 +61,7 @@ func Admit(ctx context.Context, c *control.Control, v *store.View, old *api.Serv
 	if old != nil {
 		markNew(v, policies, &old.Spec, spec, subjects, rebuilt)
 	}
-	a.newSpec = subjects[0].NewSpec
+	a.stack, a.newSpec = subjects[0].Stack, subjects[0].NewSpec
 	for _, s := range subjects {
 		if !s.NewImage {
 			a.kept = append(a.kept, s.Image)
@@ -101,7 +102,7 @@ func (a Decision) Record(tx *store.Tx, s *api.Service) error {
 		s.Problems = nil // they were of another spec
 		return nil
 	}
-	if stateOfPolicies(&tx.View) != a.by {
+	if stateOfPolicies(&tx.View) != a.by || tx.Stack(a.stack.Name) != a.stack {
 		return errdefs.ErrConflict.WithMessage("the cluster's policies changed while the service was checked: try again")
 	}
 	s.Problems = slices.DeleteFunc(slices.Clone(s.Problems), func(p api.PolicyProblem) bool {

@@ -13,7 +13,7 @@ import (
 // AdmitBuild returns an error if a policy would refuse the image of a build whatever is in it. A build runs
 // code on a node, so it must not start where its result may not run.
 func AdmitBuild(v *store.View, stack, image string) error {
-	s := policy.Subject{Stack: stack, Image: image, NewImage: true}
+	s := policy.Subject{Stack: v.Stack(stack), Image: image, NewImage: true}
 	var problems []api.PolicyProblem
 	for _, p := range policiesNamed(v, "") {
 		if policy.Covers(&p.Spec, s) {

@@ -17,9 +17,9 @@ import (
 // command can come from any of them. The first one is the container's own image, and has the spec:
 // conditions are about both.
 func policySubjects(v *store.View, spec *swarm.ServiceSpec) (out []policy.Subject) {
-	stack, clients := service.StackOf(v, spec.Labels), ""
+	stack, clients := v.Stack(service.StackOf(v, spec.Labels)), api.Stack{}
 	if stable, ok := v.Services.One(store.ByName, spec.Labels[api.CanaryOfLabel]); ok {
-		clients = stable.Spec.Labels[api.StackLabel]
+		clients = v.Stack(stable.Spec.Labels[api.StackLabel])
 	}
 	for i, image := range api.ImagesOf(spec) {
 		out = append(out, policy.Subject{Stack: stack, Clients: clients, Image: image, Spec: spec, NewImage: true, NewSpec: i == 0})
@@ -32,7 +32,7 @@ func policySubjects(v *store.View, spec *swarm.ServiceSpec) (out []policy.Subjec
 // gets the digest again.
 func markNew(v *store.View, policies []*api.Policy, old, spec *swarm.ServiceSpec, subjects []policy.Subject, rebuilt bool) {
 	had := api.ImagesOf(old)
-	moved := subjects[0].Stack != service.StackOf(v, old.Labels) // where other policies may apply
+	moved := subjects[0].Stack.Name != service.StackOf(v, old.Labels) // where other policies may apply
 	for i := range subjects {
 		s, earlier, rebuilt := &subjects[i], had[:1], rebuilt
 		if i > 0 { // only the container's own image is ever rebuilt

@@ -12,16 +12,15 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/store"
-	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/service"
 )
 
 // Defaults and limits of previews.
 const (
 	defaultTTL   = 7 * 24 * time.Hour
 	maxTTL       = 90 * 24 * time.Hour
-	defaultTasks = 20 // the quota of a preview whose real stack has none
 	maxPreviews  = 10 // of one stack
 	maxVolumes   = 500
 	maxVolumeLen = 255
@@ -59,7 +58,7 @@ func BeginPreview(ctx context.Context, c *control.Control, req api.StackPreviewR
 		if p.Volumes = union(p.Volumes, req.Volumes); len(p.Volumes) > maxVolumes {
 			return control.Invalid("preview %s has had %d volumes, and may have %d: use fewer, or remove it first", stack, len(p.Volumes), maxVolumes)
 		}
-		err := giveQuota(tx, p)
+		err := service.InheritQuota(tx, p)
 		made = *p
 		return errors.Join(err, tx.Put(p))
 	})
@@ -128,32 +127,11 @@ func hasVolumes(v *store.View, stack string) bool {
 	return false
 }
 
-// giveQuota gives a preview the limits of its real stack, unless an administrator has set others.
-func giveQuota(tx *store.Tx, p *api.StackPreview) error {
-	q, ok := tx.Quotas.One(store.ByName, p.Stack)
-	if ok && !q.Equal(p.Limits) {
-		return nil
-	}
-	p.Limits = api.QuotaLimits{}
-	if theirs, ok := tx.Quotas.One(store.ByName, p.Of); ok {
-		p.Limits = theirs.QuotaLimits
-	}
-	p.Limits.Tasks = cmp.Or(p.Limits.Tasks, defaultTasks)
-	if !ok {
-		q = &api.Quota{Meta: api.Meta{ID: api.NewID()}, Stack: p.Stack}
-	}
-	q = api.Clone(q)
-	q.QuotaLimits = p.Limits
-	return tx.Put(q)
-}
-
 // Previews returns the previews that the caller may see.
 func Previews(c *control.Control) []api.StackPreview {
 	out := []api.StackPreview{}
-	for p := range c.View().StackPreviews.All() {
-		if c.Grant().May(access.Read, access.Services, p.Stack) {
-			out = append(out, *p)
-		}
+	for p := range c.Visible().StackPreviews.All() {
+		out = append(out, *p)
 	}
 	return out
 }

@@ -186,7 +186,7 @@ func restoreService(ctx context.Context, c *control.Control, stack string, s *re
 		if len(gone) > 0 {
 			return "", errdefs.ErrFailedPrecondition.WithMessage(strings.Join(gone, "; "))
 		}
-		to := serviceapi.Restored{Spec: spec, Images: s.Images, Unprepared: s.Unprepared}
+		to := serviceapi.Restored{Spec: spec, Images: s.Images, Unprepared: s.Unprepared, Requester: s.Requester}
 		if !ok || present.RegistryAuthFor(spec.TaskTemplate.ContainerSpec.Image) == "" { // otherwise, its own are newer
 			to.RegistryAuth = s.RegistryAuth
 		}

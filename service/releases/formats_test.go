@@ -8,5 +8,5 @@ import (
 
 // TestFormats pins what a release stores of its stack.
 func TestFormats(t *testing.T) {
-	golden.Check(t, map[string]any{"state": new(State)})
+	golden.Check(t, map[string]any{"state": new(State), "service": new(Service)})
 }

@@ -43,6 +43,8 @@ type Service struct {
 	Unprepared bool `json:",omitempty"`
 	// Followed is set if the service got its image by following it.
 	Followed bool `json:",omitempty"`
+	// Requester asked for the spec, and a rollback keeps their limits. Releases of fffd74c have none.
+	Requester *api.Requester `json:",omitempty"`
 }
 
 // Service returns the service of a name; nil if there is none.

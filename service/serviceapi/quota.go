@@ -37,7 +37,10 @@ func SetQuota(ctx context.Context, c *control.Control, change api.QuotaChange) (
 		}
 		q.QuotaLimits = limits
 		warnings = exceeding(service.QuotaStatus(&tx.View, q))
-		return tx.Put(q)
+		if err := tx.Put(q); err != nil {
+			return err
+		}
+		return service.UpdatePreviewQuotas(tx, q.Stack)
 	})
 	return warnings, err
 }
@@ -99,7 +102,10 @@ func RemoveQuota(ctx context.Context, c *control.Control, stack string) error {
 		if !ok {
 			return control.NotFound(api.KindQuota, stack)
 		}
-		return tx.Delete(api.KindQuota, q.ID)
+		if err := tx.Delete(api.KindQuota, q.ID); err != nil {
+			return err
+		}
+		return service.UpdatePreviewQuotas(tx, stack)
 	})
 }
 

@@ -17,9 +17,10 @@ import (
 // Restored is a service as an earlier release of its stack had it.
 type Restored struct {
 	Spec         swarm.ServiceSpec
-	Images       api.ImageSet // what the name of its image referred to
-	Unprepared   bool         // the command before its update has yet to succeed
-	RegistryAuth string       // "" keeps the current one
+	Images       api.ImageSet   // what the name of its image referred to
+	Unprepared   bool           // the command before its update has yet to succeed
+	RegistryAuth string         // "" keeps the current one
+	Requester    *api.Requester // who asked for the spec; nil if that is unknown
 }
 
 // Restore creates or updates a service, as a request with this spec would. But its tasks run the given images,

@@ -79,7 +79,7 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 				"%d commands run like service %s, which is the limit: wait for one to end; 'shoal service ps %[2]s' lists them", len(n), s.Spec.Name))
 		}
-		own := api.OneOff{Kind: api.OneOffRun, Until: c.Now().Add(RunLease).UTC(), Size: o.Size, Scope: c.Grant().Scope(service.StackOf(&tx.View, s.Spec.Labels))}
+		own := api.OneOff{Kind: api.OneOffRun, Until: c.Now().Add(RunLease).UTC(), Size: o.Size, Scope: c.ScopeIn(&tx.View, service.StackOf(&tx.View, s.Spec.Labels))}
 		var r *api.Revision
 		r, t = service.NewOneOff(s.ID, spec, images, own, c.Now().UTC())
 		// The output is the client's alone, and may be a dump of any size.
