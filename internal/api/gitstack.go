@@ -127,6 +127,8 @@ type GitCommit struct {
 	Hash    string
 	Subject string // only if its files were fetched
 	HostKey string
+	// Refused is why the commit can never be deployed, such as its size. Its files were not written.
+	Refused string `json:",omitempty"`
 }
 
 // GitJob is the deployment of a commit, for the process that carries it out.

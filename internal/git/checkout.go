@@ -2,7 +2,6 @@ package git
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,26 +12,24 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 )
 
-// A few bytes of trees that name each other can stand for any number of files.
-const (
-	maxBytes = 2 << 30
-	maxFiles = 200_000
-	maxPath  = 4096
-)
-
-var errTooLarge = fmt.Errorf("a commit can have %d GiB in %d files, and this one has more", maxBytes>>30, maxFiles)
-
 // lfsPointer begins the text that Git LFS stores in place of a file.
 const lfsPointer = "version https://git-lfs.github.com/spec/v1\n"
 
-// checkOut writes the files of a commit into a new directory, for everybody to read, and returns its subject.
+// checkOut writes the files of a commit into a new directory, for everybody to read, and returns its subject. It
+// writes nothing if the commit exceeds a limit.
 func checkOut(objects *store, commit plumbing.Hash, dir string) (string, error) {
 	data, err := readObject(objects, plumbing.CommitObject, commit)
 	if err != nil {
 		return "", err
 	}
 	tree, subject, err := parseCommit(data)
-	if err := cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
+	if err != nil {
+		return "", err
+	}
+	if err := checkLimits(objects, tree); err != nil {
+		return subject, err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
 	root, err := os.OpenRoot(dir) // no link in the commit leads out of it
@@ -46,8 +43,6 @@ func checkOut(objects *store, commit plumbing.Hash, dir string) (string, error) 
 type checkout struct {
 	objects *store
 	root    *os.Root
-	files   int
-	bytes   int64
 }
 
 func (c *checkout) tree(hash plumbing.Hash, dir string) error {
@@ -56,9 +51,6 @@ func (c *checkout) tree(hash plumbing.Hash, dir string) error {
 		return err
 	}
 	for len(data) > 0 {
-		if c.files++; c.files > maxFiles || len(dir) > maxPath {
-			return errTooLarge
-		}
 		var e entry
 		if e, data, err = cutEntry(data); err != nil {
 			return err
@@ -89,20 +81,14 @@ func (c *checkout) missing(name, kind string) error {
 }
 
 func (c *checkout) blob(e entry, name string) error {
-	data, size, err := c.objects.open(plumbing.BlobObject, e.Hash)
+	data, _, err := c.objects.open(plumbing.BlobObject, e.Hash)
 	if err != nil {
 		return err
-	}
-	c.bytes += size
-	if c.bytes > maxBytes {
-		return errTooLarge
 	}
 	head, err := io.ReadAll(io.LimitReader(data, maxPath))
 	switch {
 	case err != nil:
 		return err
-	case e.Mode == filemode.Symlink && size >= maxPath:
-		return fmt.Errorf("the target of the symlink has %d bytes, and the limit is %d", size, maxPath-1)
 	case e.Mode == filemode.Symlink:
 		return c.root.Symlink(string(head), name)
 	case bytes.HasPrefix(head, []byte(lfsPointer)):

@@ -20,7 +20,8 @@ import (
 const maxSubject = 200
 
 // Fetch finds the commit that a ref is at, and writes its files if it is a new one. It gets that commit alone and
-// keeps nothing for the next time, so a history that was rewritten is no special case.
+// keeps nothing for the next time, so a history that was rewritten is no special case. A commit that exceeds a limit
+// or is malformed is not an error, but has Refused set.
 func Fetch(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
 	s, err := connect(ctx, f)
 	if err != nil {
@@ -38,12 +39,22 @@ func Fetch(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
 	}
 	defer objects.Close()
 	if err := s.download(ctx, want, objects); err != nil {
-		return found, fmt.Errorf("fetch commit %s: %w", api.ShortCommit(found.Hash), err)
+		return refuseOrFail(found, fmt.Errorf("fetch commit %s: %w", api.ShortCommit(found.Hash), err))
 	}
 	found.Subject, err = checkOut(objects, hash, f.Dir)
 	if err != nil {
-		return found, fmt.Errorf("commit %s: %w", api.ShortCommit(found.Hash), err)
+		return refuseOrFail(found, fmt.Errorf("commit %s: %w", api.ShortCommit(found.Hash), err))
 	}
+	return found, nil
+}
+
+// refuseOrFail separates the defects of a commit from errors that may be gone at the next attempt.
+func refuseOrFail(found api.GitCommit, err error) (api.GitCommit, error) {
+	var defect commitError
+	if !errors.As(err, &defect) {
+		return found, err
+	}
+	found.Refused = defect.Error()
 	return found, nil
 }
 

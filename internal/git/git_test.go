@@ -194,15 +194,22 @@ func TestHostileTrees(t *testing.T) {
 	for range 40 {
 		many = object("tree", "40000 "+strings.Repeat("a", 200)+"\x00"+many+"40000 b\x00"+many)
 	}
-	for tree, want := range map[string]string{
-		"40000 ..\x00" + inner:                        "malformed",
-		"100644 ../written\x00" + file:                "malformed",
-		"120000 a\x00" + link + "40000 a\x00" + inner: "file exists",
-		"40000 a\x00" + many:                          "this one has more",
-	} {
+	push := func(tree string) {
 		r.Git("update-ref", "refs/heads/main", r.Git("commit-tree", "-m", "x", hex.EncodeToString([]byte(object("tree", tree)))))
-		refused(t, f, want)
 	}
+	for tree, want := range map[string]string{
+		"40000 ..\x00" + inner:         "malformed",
+		"100644 ../written\x00" + file: "malformed",
+		"40000 a\x00" + many:           "this one has more",
+	} {
+		push(tree)
+		found, dir := fetched(t, f)
+		if _, err := os.Stat(dir); err == nil || !strings.Contains(found.Refused, want) {
+			t.Errorf("got %+v and the folder's error %v, want %q and no folder", found, err, want)
+		}
+	}
+	push("120000 a\x00" + link + "40000 a\x00" + inner)
+	refused(t, f, "file exists")
 	if written, _ := os.ReadDir(outside); len(written) > 0 {
 		t.Errorf("written outside: %v", written)
 	}

@@ -2,7 +2,6 @@ package git
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"strings"
 
@@ -15,7 +14,7 @@ import (
 // maxObject bounds a commit or a tree.
 const maxObject = 64 << 20
 
-var errMalformed = errors.New("the repository has a malformed commit or tree")
+const errMalformed = commitError("the repository has a malformed commit or tree")
 
 func readObject(objects *store, kind plumbing.ObjectType, hash plumbing.Hash) ([]byte, error) {
 	r, size, err := objects.open(kind, hash)

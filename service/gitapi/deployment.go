@@ -40,7 +40,8 @@ type deployment struct {
 	as      access.Caller
 	token   string // for the commit's status
 	record  api.GitDeployment
-	guarded bool // see api.GitFetch
+	guarded bool   // see api.GitFetch
+	refused string // see api.GitCommit
 
 	out    tail
 	cancel context.CancelCauseFunc
@@ -94,6 +95,9 @@ func (d *deployment) begin(ctx context.Context) {
 
 // deploy carries out the job, and stores its output meanwhile.
 func (d *deployment) deploy(ctx context.Context) api.GitResult {
+	if d.refused != "" {
+		return api.GitResult{ExitCode: 1, Error: d.refused + ". This commit is not tried again: push another"}
+	}
 	var meanwhile sync.WaitGroup
 	defer meanwhile.Wait()
 	meanwhile.Go(func() { d.report(ctx, git.Pending, string(api.GitDeploying)) })

@@ -187,6 +187,7 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*de
 		d.discard()
 		return nil, err
 	}
+	d.refused = found.Refused
 	d.job = api.GitJob{GitSpec: g.GitSpec, Commit: found.Hash, Keys: string(given.ageKeys)}
 	d.record = api.GitDeployment{Given: g.Given, Commit: found.Hash, Subject: found.Subject, State: api.GitDeploying, StartedAt: f.Control.Now().UTC()}
 	return d, nil

@@ -95,6 +95,10 @@ func (w *world) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit,
 	}
 	w.set(func() { w.guarded = append(w.guarded, f.Guarded) })
 	w.set(func() { w.fetches, found.Hash, err = w.fetches+1, w.head, w.err })
+	if found.Hash == "huge" && f.Dir != "" && f.Have != found.Hash {
+		w.set(func() { w.events = append(w.events, "huge downloaded") })
+		found.Refused = "too many files"
+	}
 	return found, err
 }
 
@@ -182,6 +186,28 @@ func TestEachCommitIsDeployedOnce(t *testing.T) {
 		w.after(time.Second, "bad")
 		w.push("a") // the branch moves back
 		w.after(11*time.Second, "a")
+	})
+}
+
+func TestCommitPastTheLimitsIsDownloadedOnce(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.follow(w.Control)
+		w.after(time.Minute, "a")
+		w.push("huge")
+		w.after(time.Hour, "huge downloaded")
+		w.push("huge")
+		w.depose()
+		w.lead()
+		w.after(time.Hour)
+		const want = "refused: too many files. This commit is not tried again: push another"
+		if s := w.status(); s.Last.String() != "commit huge: "+want || s.Problem != "" || s.Live.Commit != "a" {
+			t.Errorf("got %s, problem %q, live %s", s.Last, s.Problem, s.Live)
+		}
+		if last := w.statuses[len(w.statuses)-1]; last != "t0ken huge failure "+want {
+			t.Errorf("status: %s", last)
+		}
+		w.push("b")
+		w.after(time.Minute, "b")
 	})
 }
 

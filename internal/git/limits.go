@@ -1,0 +1,88 @@
+package git
+
+import (
+	"fmt"
+
+	"github.com/go-git/go-git/v5/plumbing"
+	"github.com/go-git/go-git/v5/plumbing/filemode"
+)
+
+// The limits of a commit. A few bytes of trees that name each other can stand for any number of files.
+const (
+	maxBytes = 2 << 30
+	maxFiles = 200_000 // including folders
+	maxPath  = 4096
+	maxName  = 255
+	// maxTreeBytes has room for maxFiles entries with names of maxName bytes.
+	maxTreeBytes = 64 << 20
+)
+
+// commitError is a defect of the commit itself, so another download of that commit cannot succeed.
+type commitError string
+
+func (e commitError) Error() string { return string(e) }
+
+var errTooLarge = commitError(fmt.Sprintf("a commit can have %d GiB in %d files and folders, and this one has more", maxBytes>>30, maxFiles))
+
+// checkLimits returns an error if the files of a tree exceed a limit. It writes nothing and reads only trees.
+func checkLimits(objects *store, tree plumbing.Hash) error {
+	return (&counter{objects: objects}).addTree(tree, 0)
+}
+
+// counter adds up what a checkout would read and write. A tree counts each time that it occurs, and counting stops at
+// the first limit, so the limits also bound the time and memory for counting.
+type counter struct {
+	objects          *store
+	files            int
+	bytes, treeBytes int64
+}
+
+// addTree counts a folder whose path has pathLen bytes, including the final slash.
+func (c *counter) addTree(hash plumbing.Hash, pathLen int) error {
+	data, err := readObject(c.objects, plumbing.TreeObject, hash)
+	if err != nil {
+		return err
+	}
+	c.treeBytes += int64(len(data))
+	if c.treeBytes > maxTreeBytes {
+		return errTooLarge
+	}
+	for len(data) > 0 {
+		var e entry
+		if e, data, err = cutEntry(data); err != nil {
+			return err
+		}
+		if err := c.addEntry(e, pathLen); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *counter) addEntry(e entry, pathLen int) error {
+	c.files++
+	switch {
+	case c.files > maxFiles:
+		return errTooLarge
+	case len(e.Name) > maxName:
+		return commitError(fmt.Sprintf("the name of a file can have %d bytes, and %.40q... has more", maxName, e.Name))
+	case pathLen-1 > maxPath:
+		return commitError(fmt.Sprintf("the path of a folder can have %d bytes, and this one has more", maxPath))
+	case e.Mode == filemode.Dir:
+		return c.addTree(e.Hash, pathLen+len(e.Name)+1)
+	case e.Mode == filemode.Submodule:
+		return nil
+	}
+	_, size, err := c.objects.open(plumbing.BlobObject, e.Hash)
+	if err != nil {
+		return err
+	}
+	c.bytes += size
+	switch {
+	case c.bytes > maxBytes:
+		return errTooLarge
+	case e.Mode == filemode.Symlink && size >= maxPath:
+		return commitError(fmt.Sprintf("the target of symlink %q has %d bytes, and the limit is %d", e.Name, size, maxPath-1))
+	}
+	return nil
+}
