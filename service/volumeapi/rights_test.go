@@ -10,8 +10,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/clusterapi"
 	"shoal/internal/api"
 	"shoal/internal/audit"
+	"shoal/internal/control"
 	"shoal/internal/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
@@ -63,6 +65,34 @@ func TestTokenSeesItsStack(t *testing.T) {
 		// The token's name is random, and may contain the node's.
 		previews[0].Refused = strings.ReplaceAll(previews[0].Refused, shop.Caller().Name, "NAME")
 		lacks(t, "a preview", previews, "blog_secret", "n1")
+	}
+}
+
+func TestMoveAndCancelNeedTheRightToUpdateServices(t *testing.T) {
+	w := twoStacks(t)
+	operatorOf := func(stack string) *control.Control {
+		role := api.Role{Name: stack + "-operator", Rules: []api.Rule{
+			{Verbs: []string{"read"}, Kinds: []string{"*"}},
+			{Verbs: []string{"update"}, Kinds: []string{"node"}},
+			{Verbs: []string{"update"}, Kinds: []string{"service"}, Stacks: []string{stack}},
+		}}
+		if err := clusterapi.SetRole(t.Context(), w.Control, role); err != nil {
+			t.Fatal(err)
+		}
+		return w.WithToken(api.TokenRequest{Role: role.Name})
+	}
+	shop, blog := operatorOf("shop"), operatorOf("blog")
+	move := api.VolumeMove{Names: []string{"shop_data"}, Node: "n2"}
+	const refusal = "may not update service volume shop_data of stack shop"
+
+	_, err := volumeapi.Move(t.Context(), blog, move)
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, refusal)
+	if _, err := volumeapi.Move(t.Context(), shop, move); err != nil {
+		t.Fatal(err)
+	}
+	controltest.WantError(t, volumeapi.Cancel(t.Context(), blog, "shop_data"), errdefs.IsPermissionDenied, refusal)
+	if err := volumeapi.Cancel(t.Context(), shop, "shop_data"); err != nil {
+		t.Fatal(err)
 	}
 }
 
