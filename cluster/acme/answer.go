@@ -107,7 +107,7 @@ func (m *Manager) choose(name string) (*pair, error) {
 func (m *Manager) secret(secret, name string) (*pair, error) {
 	v := m.cfg.Store.View()
 	f, ok := v.Secrets.One(store.ByName, secret)
-	if !ok {
+	if !ok || strings.HasPrefix(secret, Prefix) { // a route must not name the cluster's own keys
 		return nil, fmt.Errorf("secret %s does not exist: create it, with the certificate's chain and its key in PEM", secret)
 	}
 	data, ok := f.Join(v.Chunks.Get)

@@ -157,6 +157,18 @@ func TestUserSecret(t *testing.T) {
 	}
 }
 
+func TestRouteCannotNameAnInternalFile(t *testing.T) {
+	s := store.New()
+	f := newFamily(t, time.Now().Add(-time.Minute))
+	if err := s.Update(t.Context(), func(tx *store.Tx) error { return put(tx, "own", []byte(f.key+f.leaf+f.middle)) }); err != nil {
+		t.Fatal(err)
+	}
+	m := newLocal(t, s, map[string]Wanted{"www.shoal.dev": {Secret: Prefix + "own"}})
+	if st := status(t, m, "www.shoal.dev"); st.Source != FromCluster || !strings.Contains(st.Problem, "secret acme/own does not exist") {
+		t.Errorf("%+v", st)
+	}
+}
+
 func TestStorage(t *testing.T) {
 	ctx := t.Context()
 	s := newLocal(t, store.New(), nil).storage

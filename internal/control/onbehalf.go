@@ -13,7 +13,7 @@ import (
 )
 
 // The cluster acts for hooks and for stacks that follow a repository again and again, each time with the rights that
-// their requester has then. That ends with the requester's token.
+// their requester has then. That ends with the requester's token, or when a login has no role any more.
 
 // Repositories reads git repositories.
 type Repositories interface {
@@ -46,11 +46,12 @@ func (c *Control) For(r *api.Requester) (*Control, error) {
 	return c.As(caller)
 }
 
-// SecretData returns the data of a secret, if the caller could give it to a service of a stack.
+// SecretData returns the data of a secret, if the caller could give it to a service of a stack. The cluster's own files
+// do not exist for any caller.
 func (c *Control) SecretData(name, stack string) ([]byte, error) {
 	v := c.Visible()
 	f, ok := v.Secrets.One(store.ByName, name)
-	if !ok {
+	if !ok || IsSystemFile(f) {
 		return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("secret %s not found: make it with \"shoal secret create %[1]s FILE\"", name))
 	}
 	if use := access.UseSecret(name); !c.rights.May(access.Update, access.Secrets, f.Spec.Labels[api.StackLabel]) && !c.rights.For(access.Services, stack).Allows(use) {
