@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"encoding/hex"
 	"time"
 )
 
@@ -61,6 +62,12 @@ const DefaultGitTimeout = 15 * time.Minute
 
 // Source names a commit of the repository, as releases show it.
 func (s *GitSpec) Source(commit string) string { return s.URL + "#" + ShortCommit(commit) }
+
+// Pinned reports whether the ref is the full hash of a commit, so that the stack never gets another commit.
+func (s *GitSpec) Pinned() bool {
+	_, err := hex.DecodeString(s.Ref)
+	return err == nil && len(s.Ref) == 40
+}
 
 // ShortCommit returns the beginning of a commit's hash.
 func ShortCommit(hash string) string { return hash[:min(len(hash), 7)] }

@@ -67,6 +67,10 @@ func resolve(refs *packp.AdvRefs, ref string) (named, commit plumbing.Hash, err 
 		}
 		return *refs.Head, *refs.Head, nil
 	}
+	// A branch with the name of a hash must not move a stack that is pinned to that commit.
+	if plumbing.IsHash(ref) {
+		return plumbing.NewHash(ref), plumbing.NewHash(ref), nil
+	}
 	for _, name := range []string{"refs/heads/" + ref, "refs/tags/" + ref, ref} {
 		if named, ok := refs.References[name]; ok {
 			if commit, isTag := refs.Peeled[name]; isTag {
@@ -74,9 +78,6 @@ func resolve(refs *packp.AdvRefs, ref string) (named, commit plumbing.Hash, err 
 			}
 			return named, named, nil
 		}
-	}
-	if plumbing.IsHash(ref) {
-		return plumbing.NewHash(ref), plumbing.NewHash(ref), nil
 	}
 	var names []string
 	for name := range refs.References {

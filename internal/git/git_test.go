@@ -132,6 +132,14 @@ func TestRefs(t *testing.T) {
 	}
 }
 
+func TestHashHasPrecedenceOverABranch(t *testing.T) {
+	r, f := overHTTP(t)
+	f.Ref = r.Commit("first", "v", "1")
+	r.Git("update-ref", "refs/heads/"+f.Ref, r.Commit("second", "v", "2"))
+	_, dir := fetched(t, f)
+	has(t, dir, "v", "1")
+}
+
 func TestHTTPErrors(t *testing.T) {
 	r, good := overHTTP(t)
 	r.Commit("first")

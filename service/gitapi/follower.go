@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -165,6 +166,9 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*de
 	by, err := f.Control.For(g.Requester)
 	if err != nil {
 		return nil, fmt.Errorf("%w; then give \"shoal stack deploy --git\" again", err)
+	}
+	if g.Pinned() && strings.EqualFold(g.Ref, have) {
+		return nil, nil // there can be no news, so the server does not get the credentials again
 	}
 	given, err := secretsOf(by, &g.GitSpec)
 	if err != nil {

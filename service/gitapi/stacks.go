@@ -36,6 +36,9 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 	if err := cmp.Or(validate(&spec), c.May(access.Update, access.Services, "", spec.Stack), mayFollow(c.View(), spec.Stack)); err != nil {
 		return api.GitStatus{}, err
 	}
+	if err := mayKeepRights(c, c.View(), &spec); err != nil {
+		return api.GitStatus{}, err
+	}
 	if old, ok := c.View().GitStacks.One(store.ByName, spec.Stack); ok && old.URL == spec.URL {
 		spec.HostKey = cmp.Or(spec.HostKey, old.HostKey)
 	}
@@ -54,6 +57,7 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 		if old, ok := tx.GitStacks.One(store.ByName, spec.Stack); ok {
 			g = api.Clone(old)
 		}
+		// Spec and requester change together, so that nobody's choices run with the rights of somebody else.
 		g.GitSpec, g.Requester, g.Problem = spec, c.Requester(), ""
 		g.Given++
 		g.Asked++
@@ -61,6 +65,24 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 		return cmp.Or(mayFollow(&tx.View, spec.Stack), tx.Put(g))
 	})
 	return status(c.View(), &stored), err
+}
+
+// mayKeepRights returns an error if a CI job would leave its rights to future commits. It may deploy one commit, and
+// repeat the command for a repository and ref that have its rights already.
+func mayKeepRights(c *control.Control, v *store.View, spec *api.GitSpec) error {
+	if spec.Pinned() {
+		return nil
+	}
+	old, ok := v.GitStacks.One(store.ByName, spec.Stack)
+	if ok && old.URL == spec.URL && old.Ref == spec.Ref && sameLogin(old.Requester, c.Requester()) {
+		return nil
+	}
+	return c.MayOutliveLogin("deploy future commits of a repository",
+		`Give --ref the full hash of one commit, or run the command as a person or with a token from "shoal token create"`)
+}
+
+func sameLogin(a, b *api.Requester) bool {
+	return a != nil && b != nil && a.Means == b.Means && a.Issuer == b.Issuer && a.ID == b.ID
 }
 
 // resolve asks the repository which commit the ref is at, once it is the caller's turn.
