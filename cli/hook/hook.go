@@ -45,6 +45,7 @@ func runCreate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	var p format.Page
 	p.Line("Address: %s", url)
 	p.Line("Secret:  %s", h.Secret)
+	p.Line("Name:    %s", h.Name)
 	p.Line("")
 	p.Line("The secret is not shown again. GitHub, GitLab and Gitea take it as the webhook's secret, Harbor as")
 	p.Line("its auth header, and Docker Hub as ?token=SECRET after the address. To wait for the result:")
@@ -77,15 +78,18 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 
 func table(cli *command.CLI, hooks ...api.HookSummary) format.Table {
 	t := format.Table{
-		Headers: map[string]string{"Name": "NAME", "Updates": "UPDATES", "Address": "ADDRESS", "Called": "LAST CALL", "Error": "ERROR"},
-		Default: "{{.Name}}\t{{.Updates}}\t{{.Address}}\t{{.Called}}\t{{.Error}}",
+		Headers: map[string]string{"Name": "NAME", "Updates": "UPDATES", "Address": "ADDRESS", "Called": "LAST CALL", "Creator": "CREATED BY", "Error": "ERROR"},
+		Default: "{{.Name}}\t{{.Updates}}\t{{.Address}}\t{{.Called}}\t{{.Creator}}\t{{.Error}}",
 	}
 	for _, h := range hooks {
 		updates := "stack " + h.Stack
 		if h.Service != "" {
 			updates = "service " + h.Service
 		}
-		t.Rows = append(t.Rows, format.Row{"Name": h.Name, "Updates": updates, "Address": address(cli, h), "Called": format.Ago(h.CalledAt), "Error": h.Problem})
+		t.Rows = append(t.Rows, format.Row{
+			"Name": h.Name, "Updates": updates, "Address": address(cli, h),
+			"Called": format.Ago(h.CalledAt), "Creator": h.Creator, "Error": h.Problem,
+		})
 	}
 	return t
 }

@@ -8,7 +8,8 @@ type Hook struct {
 	Meta
 	HookSpec
 	Secret string
-	// Requester has created it. Services are updated with their present rights.
+	// Requester has created it. It works only while they may read and update its services. Images are updated with
+	// their present rights, and commits are deployed with those of the GitStack's requester.
 	Requester *Requester `json:",omitempty"`
 	// Calls are served in rounds. Asked is the last round that a call waits for, Begun the last that has begun,
 	// and Done the last that has ended.
@@ -43,6 +44,8 @@ type HookSummary struct {
 	Secret   string    `json:",omitempty"` // only when it is created
 	CalledAt time.Time `json:",omitzero"`
 	Problem  string    `json:",omitempty"`
+	// Creator is whose rights it needs, such as "token ci".
+	Creator string `json:",omitempty"`
 }
 
 // HookResult answers a call.

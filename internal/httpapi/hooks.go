@@ -53,12 +53,20 @@ func (s *server) hookCall(w http.ResponseWriter, r *request) error {
 	case err != nil:
 		return err
 	case wait == 0:
-		return writeJSON(w, http.StatusAccepted, api.HookResult{State: api.HookAccepted})
+		return writeHookResult(w, hookapi.Acknowledge(state, h))
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), wait)
 	defer cancel()
-	result := hookapi.Wait(ctx, state, id, round)
-	status := map[api.HookState]int{api.HookSucceeded: http.StatusOK, api.HookFailed: http.StatusConflict, api.HookTimedOut: http.StatusGatewayTimeout}
+	return writeHookResult(w, hookapi.Wait(ctx, state, id, round))
+}
+
+func writeHookResult(w http.ResponseWriter, result api.HookResult) error {
+	status := map[api.HookState]int{
+		api.HookAccepted:  http.StatusAccepted,
+		api.HookSucceeded: http.StatusOK,
+		api.HookFailed:    http.StatusConflict,
+		api.HookTimedOut:  http.StatusGatewayTimeout,
+	}
 	return writeJSON(w, status[result.State], result)
 }
 

@@ -22,18 +22,29 @@ const maxHooks = 1000
 
 // Create stores a hook, and returns it with its secret. Without a name, it is called after what it updates.
 func Create(ctx context.Context, c *control.Control, spec api.HookSpec) (api.HookSummary, error) {
-	spec.Name = cmp.Or(spec.Name, spec.Service, spec.Stack)
 	if (spec.Service == "") == (spec.Stack == "") {
 		return api.HookSummary{}, control.Invalid("a hook is for one service or one stack: give --service or --stack")
+	}
+	if err := c.MayOutliveLogin("create a hook", `Create it as a person, or with a token from "shoal token create"`); err != nil {
+		return api.HookSummary{}, err
 	}
 	h := api.Hook{Meta: api.Meta{ID: api.NewID()}, Secret: newSecret(), Requester: c.Requester()}
 	err := c.Update(ctx, func(tx *store.Tx) (err error) {
 		if h.HookSpec, err = resolve(c.Sees(&tx.View), spec); err != nil {
 			return err
 		}
-		return cmp.Or(c.May(access.Update, access.Services, h.Service, h.Stack), mayAdd(&tx.View, h.Name), tx.Put(api.Clone(&h)))
+		if h.Name == "" {
+			h.Name = c.DefaultHookName(&tx.View, cmp.Or(h.Service, h.Stack), h.Stack)
+		}
+		if err := c.May(access.Update, access.Services, h.Service, h.Stack); err != nil {
+			return err
+		}
+		if err := mayAdd(c, &tx.View, &h.HookSpec); err != nil {
+			return err
+		}
+		return tx.Put(api.Clone(&h))
 	})
-	made := summary(c.View(), &h)
+	made := summary(c, &h)
 	made.Secret = h.Secret
 	return made, err
 }
@@ -80,12 +91,19 @@ func servicesOf(v *store.View, h *api.HookSpec) []*api.Service {
 	return nil
 }
 
-func mayAdd(v *store.View, name string) error {
-	switch _, taken := v.Hooks.One(store.ByName, name); {
+func mayAdd(c *control.Control, v *store.View, spec *api.HookSpec) error {
+	name := spec.Name
+	switch {
 	case len(name) > control.MaxNameLen:
 		return control.LongName(name)
 	case !control.ServiceName.MatchString(name):
 		return control.BadName(name)
+	}
+	// This comes first, so that the error does not reveal which webhooks other stacks have.
+	if err := c.MayNameHook(v, name, spec.Stack); err != nil {
+		return err
+	}
+	switch _, taken := v.Hooks.One(store.ByName, name); {
 	case taken:
 		return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("hook %s exists already: give this one another --name, or remove that first", name))
 	case v.Hooks.Len() >= maxHooks:
@@ -109,15 +127,21 @@ func Remove(ctx context.Context, c *control.Control, name string) error {
 func List(c *control.Control) []api.HookSummary {
 	v, all := c.Visible(), []api.HookSummary{}
 	for h := range v.Hooks.All() {
-		all = append(all, summary(c.View(), h))
+		all = append(all, summary(c, h))
 	}
 	slices.SortFunc(all, func(a, b api.HookSummary) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
-func summary(v *store.View, h *api.Hook) api.HookSummary {
+func summary(c *control.Control, h *api.Hook) api.HookSummary {
 	s := api.HookSummary{ID: h.ID, HookSpec: h.HookSpec, CalledAt: h.CalledAt, Problem: h.Problem}
-	if cl := v.Cluster(); cl != nil {
+	if r := h.Requester; r != nil {
+		s.Creator = r.Means + " " + r.Name
+	}
+	if _, err := creatorOf(c, h); err != nil {
+		s.Problem = err.Error()
+	}
+	if cl := c.View().Cluster(); cl != nil {
 		s.Host = cl.Console()
 	}
 	return s

@@ -18,11 +18,11 @@ import (
 const resultEvery = 100 * time.Millisecond
 
 // Wait returns what a round has led to, once that has ended. Any manager's copy of the state will do, so it outlasts
-// a change of leaders.
+// a change of leaders. As soon as the webhook's creator has no access any more, the result is only that refusal.
 func Wait(ctx context.Context, c *control.Control, id string, round uint64) api.HookResult {
 	w := waiter{id: id, round: round}
 	for range notify.NowAndEvery(ctx, resultEvery) {
-		if result, ended := w.result(c.View()); ended {
+		if result, ended := w.result(c); ended {
 			return result
 		}
 	}
@@ -40,12 +40,16 @@ type waiter struct {
 	looked bool
 }
 
-func (w *waiter) result(v *store.View) (result api.HookResult, ended bool) {
+func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) {
+	v := c.View()
 	h, ok := v.Hooks.Get(w.id)
-	switch {
-	case !ok:
+	if !ok {
 		return ending(result, "the hook was removed")
-	case h.Done < w.round:
+	}
+	if _, err := creatorOf(c, h); err != nil {
+		return ending(result, err.Error())
+	}
+	if h.Done < w.round {
 		return result, false
 	}
 	g := repositoryOf(v, h)

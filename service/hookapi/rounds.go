@@ -97,8 +97,8 @@ func (l Leader) round(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	by, problem := l.Control.For(h.Requester)
-	if problem == nil {
+	by, problem := creatorOf(l.Control, h)
+	if problem == nil { // once for each round, the audit log gets what a log-only role would refuse
 		problem = by.May(access.Update, access.Services, h.Service, h.Stack)
 	}
 	given := h.Given
