@@ -43,6 +43,7 @@ const (
 	CheckBackup      = "backup"
 	CheckAlerts      = "alerts"
 	CheckVolumes     = "volumes"
+	CheckAccess      = "access"
 )
 
 // Finding is the result of one check.
@@ -107,6 +108,7 @@ func Diagnose(f Facts) []Finding {
 		out.volumes(m.Volumes, f.Now)
 		out.unprotected(m.Unprotected)
 		out.receivers(m.Receivers)
+		out.jobLeftovers(m.JobLeftovers)
 	}
 	return out
 }

@@ -93,6 +93,8 @@ type Member struct {
 	Unprotected []api.UnprotectedData // none on a worker
 	Receivers   []api.ReceiverSummary // of alerts; none on a worker
 	EngineDisk  *EngineDisk           // nil if it cannot be measured
+
+	JobLeftovers []JobLeftover // none on a worker
 }
 
 // Backup is when the cluster was last saved, and how often it should be.

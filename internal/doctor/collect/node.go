@@ -121,6 +121,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		}
 		f.Volumes, f.Receivers = volumeapi.In(n.Store.View()), alert.In(n.Store.View())
 		f.Unprotected = volumeapi.Unprotected(n.Store.View())
+		f.JobLeftovers = jobLeftovers(n.Store.View())
 		st := n.Cluster.Raft.Stats()
 		f.Raft = &doctor.Raft{State: st.State, Leader: st.LeaderID, Applied: st.AppliedIndex, Last: st.LastIndex}
 		for _, s := range st.Servers {
