@@ -209,7 +209,7 @@ func ask(w *world, r *route, stack string) (path, body string) {
 	case r.Pattern == "/shoal/git-stacks":
 		body = fmt.Sprintf(`{"Stack":%q,"URL":"https://git.example.com/a"}`, stack)
 	case r.Pattern == "/shoal/hooks":
-		body = fmt.Sprintf(`{"Stack":%q,"Name":"new"}`, stack)
+		body = fmt.Sprintf(`{"Stack":%q,"Name":"%[1]s_new"}`, stack)
 	case r.Pattern == api.HookPath("{id}"):
 		path += "?token=x"
 	case r.Pattern == "/shoal/quotas":
