@@ -1,16 +1,15 @@
 package control
 
 import (
-	"fmt"
-	"strings"
 	"sync"
 
 	"shoal/cluster/store"
 	"shoal/internal/access"
 )
 
-// The names of webhooks are unique in the cluster, and the default name of a stack's webhook is the stack's name. Any
-// name may become that of a stack later, so a caller who is limited to stacks gets only STACK and STACK_NAME.
+// The names of webhooks are unique in the cluster, and the default name of a stack's webhook is the stack's name. As with
+// other objects, a caller who is limited to stacks cannot take the names of another stack. If a stack appears only after
+// its name was taken, its webhook gets another default name.
 
 // MayNameHook returns an error if the caller may not give a name to a new webhook of a stack.
 func (c *Control) MayNameHook(v *store.View, name, stack string) error {
@@ -37,9 +36,6 @@ func (c *Control) DefaultHookName(v *store.View, target, stack string) string {
 func (c *Control) whyHookNameIsForeign(v *store.View, name, stack string) string {
 	if name == stack || c.rights.Everywhere(access.Create, access.Services) {
 		return ""
-	}
-	if !strings.HasPrefix(name, stack+"_") {
-		return fmt.Sprintf("its name must be %s or begin with %[1]s_, because another stack may need any other name", stack)
 	}
 	known := sync.OnceValue(func() map[string]string { return c.knownStacks(v) })
 	if other := stackIn(name+"_", stack, known); other != "" {

@@ -125,11 +125,12 @@ func TestNames(t *testing.T) {
 		w.LimitedTo("shop_eu")
 		named(w.Control, api.HookSpec{Name: "anything", Stack: "blog"}, "anything")
 		named(w.WithToken(api.TokenRequest{Role: access.Deploy}), api.HookSpec{Name: "github", Stack: "blog"}, "github")
-		for _, name := range []string{"blog", "blog_web", "future", "shop--pr-1", "shop_eu", "shop_eu_web", "anything"} {
+		for _, name := range []string{"blog", "blog_web", "blog--pr-1", "shop_eu", "shop_eu_web"} {
 			_, err := hookapi.Create(t.Context(), shop, api.HookSpec{Name: name, Stack: "shop"})
 			controltest.WantError(t, err, errdefs.IsPermissionDenied, "such as shop_"+name)
 		}
 		named(shop, api.HookSpec{Stack: "shop"}, "shop")
+		named(shop, api.HookSpec{Name: "gitlab", Stack: "shop"}, "gitlab")
 		named(shop, api.HookSpec{Service: "shop_web"}, "shop_web")
 		named(shop, api.HookSpec{Service: w.named("shop_worker").ID}, "shop_worker")
 		named(shop, api.HookSpec{Name: "shop_git_hub", Stack: "shop"}, "shop_git_hub")
@@ -140,7 +141,7 @@ func TestNames(t *testing.T) {
 		named(shop, api.HookSpec{Service: "blog"}, "shop_blog")
 		named(w.LimitedTo("blog"), api.HookSpec{Stack: "blog"}, "blog")
 
-		// A webhook from before this rule keeps its name and works, and does not block the stack of that name.
+		// A webhook that is older than a stack keeps its name and works, and does not block the stack of that name.
 		w.Put(&api.Hook{Meta: api.Meta{ID: "old"}, HookSpec: api.HookSpec{Name: "wiki", Stack: "shop", Service: "shop_web"}, Requester: shop.Requester()})
 		w.ends("old", api.HookSucceeded, "")
 		w.Create(controltest.Spec("wiki_web", controltest.InStack("wiki")))
