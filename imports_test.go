@@ -27,6 +27,7 @@ var parts = []struct {
 	{"internal/notify", nil, "a leaf: wake-ups and sets that coalesce"},
 	{"internal/spool", nil, "a leaf: it only keeps what a socket has not taken"},
 	{"internal/connlimit", nil, "a leaf: it only counts connections"},
+	{"internal/outbound", nil, "a leaf: it only checks addresses"},
 	{"internal/retryafter", nil, "a leaf: it only reads an HTTP header"},
 	{"internal/routes", nil, "a leaf: it only matches paths"},
 	{"internal/visible", nil, "a leaf: it only escapes text"},
@@ -85,7 +86,7 @@ var parts = []struct {
 	{"cli", []string{"internal/access", "cli/compose", "internal/doctor", "internal/policy/report", "internal/nearest", "internal/build", "service/autoscale", "service/quota", engine}, "the command line is an ordinary API client"},
 }
 
-var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/connlimit", "internal/leanjson", "internal/link", "internal/notify", "internal/retryafter", "internal/routes", "internal/spool", "internal/visible"}
+var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/connlimit", "internal/leanjson", "internal/link", "internal/notify", "internal/outbound", "internal/retryafter", "internal/routes", "internal/spool", "internal/visible"}
 
 const (
 	module = "shoal/"

@@ -173,7 +173,10 @@ func (a *assembly) state(index uint64) (*api.NodeState, error) {
 		if rev == nil {
 			return nil, fmt.Errorf("state %d: task %s has unknown revision %s", index, id, t.Task.Revision)
 		}
-		s.Tasks[id] = &api.Assignment{Task: t.Task, Revision: rev, RegistryAuth: t.RegistryAuth, ClusterAuth: t.ClusterAuth, MountAuths: t.MountAuths, Draining: t.Draining, AllowFrom: t.AllowFrom, Scope: t.Scope, Stay: t.Stay}
+		s.Tasks[id] = &api.Assignment{
+			Task: t.Task, Revision: rev, RegistryAuth: t.RegistryAuth, ClusterAuth: t.ClusterAuth, MountAuths: t.MountAuths, PullLimit: t.PullLimit,
+			Draining: t.Draining, AllowFrom: t.AllowFrom, Scope: t.Scope, Stay: t.Stay,
+		}
 	}
 	a.restrict(s)
 	for id, h := range a.heads {

@@ -161,6 +161,7 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 	}
 	if c != nil && !api.Terminal(t.Status.State) {
 		a.ClusterAuth, a.MountAuths = v.RegistryAuth(c.Image), mountAuths(v, svc, c)
+		a.PullLimit = v.ImageLimit(t.NodeID, &rev.Spec, !ok || svc.HasGuardedImages(t))
 	}
 	return a
 }

@@ -95,7 +95,9 @@ func revisions(s *api.NodeState) map[string]*api.Revision {
 
 // sameCommon reports whether two assignments are the same, apart from their tasks and revisions.
 func sameCommon(a, b *api.Assignment) bool {
-	return a.RegistryAuth == b.RegistryAuth && a.ClusterAuth == b.ClusterAuth && reflect.DeepEqual(a.MountAuths, b.MountAuths) && a.Draining == b.Draining && reflect.DeepEqual(a.AllowFrom, b.AllowFrom) && a.Scope.Equal(b.Scope) && a.Stay == b.Stay
+	return a.RegistryAuth == b.RegistryAuth && a.ClusterAuth == b.ClusterAuth && reflect.DeepEqual(a.MountAuths, b.MountAuths) &&
+		a.Draining == b.Draining && reflect.DeepEqual(a.AllowFrom, b.AllowFrom) && a.Scope.Equal(b.Scope) && a.Stay == b.Stay &&
+		reflect.DeepEqual(a.PullLimit, b.PullLimit)
 }
 
 // sameTask ignores a task's status, because the node itself reported that.

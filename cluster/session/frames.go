@@ -102,14 +102,18 @@ type task struct {
 	MountAuths   map[string][]string `json:",omitempty"`
 	Draining     bool                `json:",omitempty"`
 	// AllowFrom is nil if its service is gone.
-	AllowFrom *string    `json:",omitempty"`
-	Scope     *api.Scope `json:",omitempty"`
-	Stay      bool       `json:",omitempty"`
+	AllowFrom *string            `json:",omitempty"`
+	Scope     *api.Scope         `json:",omitempty"`
+	Stay      bool               `json:",omitempty"`
+	PullLimit *api.OutboundLimit `json:",omitempty"`
 }
 
 // taskFrame returns the frame for an assignment.
 func taskFrame(a *api.Assignment) leaderFrame {
-	return leaderFrame{Task: &task{Task: a.Task, RegistryAuth: a.RegistryAuth, ClusterAuth: a.ClusterAuth, MountAuths: a.MountAuths, Draining: a.Draining, AllowFrom: a.AllowFrom, Scope: a.Scope, Stay: a.Stay}}
+	return leaderFrame{Task: &task{
+		Task: a.Task, RegistryAuth: a.RegistryAuth, ClusterAuth: a.ClusterAuth, MountAuths: a.MountAuths, PullLimit: a.PullLimit,
+		Draining: a.Draining, AllowFrom: a.AllowFrom, Scope: a.Scope, Stay: a.Stay,
+	}}
 }
 
 // proxies are api.NodeState.TrustedProxies.

@@ -80,11 +80,11 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 				s.of(a.NodeID).all = true
 			}
 		case api.KindService:
-			// Of a service, nodes only get the credentials, whom it accepts, its scope, and whether its tasks stay.
+			// Of a service, nodes only get the credentials, whom it accepts, its scope, the limit for pulls, and whether its tasks stay.
 			old, had := d.Old.(*api.Service)
 			now, has := v.Services.Get(d.ID)
 			if had && has && maps.Equal(old.AuthsByRegistry(), now.AuthsByRegistry()) && old.Spec.Labels[api.AllowFromLabel] == now.Spec.Labels[api.AllowFromLabel] && old.Scope().Equal(now.Scope()) &&
-				old.Spec.Labels[api.StayLabel] == now.Spec.Labels[api.StayLabel] {
+				old.Spec.Labels[api.StayLabel] == now.Spec.Labels[api.StayLabel] && sameImageGuards(old, now) {
 				continue
 			}
 			for t := range v.Tasks.By(store.ByService, d.ID) {
@@ -114,6 +114,15 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 		}
 	}
 	return s
+}
+
+// sameImageGuards reports whether two versions of a service have the same answer to HasGuardedImages for every task.
+func sameImageGuards(a, b *api.Service) bool {
+	current, previous := a.Requester.HasGuardedImages(), a.PreviousRequester.HasGuardedImages()
+	if current != b.Requester.HasGuardedImages() || previous != b.PreviousRequester.HasGuardedImages() {
+		return false
+	}
+	return current == previous || a.Revision == b.Revision && a.PreviousRevision == b.PreviousRevision
 }
 
 // onlyReported reports whether a task differs only in what its node has reported, and

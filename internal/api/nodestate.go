@@ -69,6 +69,8 @@ type Assignment struct {
 	AllowFrom *string `json:",omitempty"`
 	Scope     *Scope  `json:",omitempty"` // of the service
 	Stay      bool    `json:",omitempty"` // see Stays
+	// PullLimit restricts the registries that the task's images may be pulled from; nil for no limit.
+	PullLimit *OutboundLimit `json:",omitempty"`
 }
 
 // TaskReport is what a node observed of one of its tasks.

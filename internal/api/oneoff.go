@@ -33,6 +33,8 @@ type OneOff struct {
 	Until time.Time `json:",omitzero"`
 	Size  Size      `json:",omitzero"`  // of its terminal at the start
 	Scope *Scope    `json:",omitempty"` // of a client who is limited to stacks; it replaces the service's
+	// GuardedImages replaces that of the service's requester, for the command of a client.
+	GuardedImages bool `json:",omitempty"`
 }
 
 // RunsOnce reports whether a task is meant to complete, so that stopping it loses work.

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"net"
+	"strconv"
 	"strings"
 
 	"github.com/distribution/reference"
@@ -48,6 +50,19 @@ func ImageHost(image string) string {
 		return ""
 	}
 	return reference.Domain(named)
+}
+
+// SplitRegistry returns the host and port of a registry as image references name it.
+func SplitRegistry(registry string) (host string, port uint16) {
+	host, text, err := net.SplitHostPort(registry)
+	if err != nil {
+		return strings.Trim(registry, "[]"), 443
+	}
+	number, err := strconv.ParseUint(text, 10, 16)
+	if err != nil {
+		return host, 0
+	}
+	return host, uint16(number)
 }
 
 // AuthsByRegistry returns a service's credentials by registry. Earlier releases stored only one, for the

@@ -129,6 +129,8 @@ type Requester struct {
 	Groups []string            `json:",omitempty"`
 	Claims map[string][]string `json:",omitempty"`
 	Scope  *Scope              `json:",omitempty"` // of the names in the spec
+	// GuardedImages is set if a caller without PrivilegeHostNetwork chose the registries of the spec; see OutboundLimit.
+	GuardedImages bool `json:",omitempty"`
 }
 
 // Scope returns what the names in the service's spec can mean; nil for anything.

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"shoal/internal/api"
+	"shoal/internal/outbound"
 )
 
 const connectTimeout = 15 * time.Second
@@ -144,8 +145,8 @@ func (s *session) dialSSH(e *transport.Endpoint, f api.GitFetch) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errOnNode):
-		return errOnNode
+	case errors.Is(err, outbound.ErrRefused):
+		return outbound.ErrRefused
 	case strings.Contains(err.Error(), "unable to authenticate"):
 		return fmt.Errorf("%s does not accept the key %s: add it to the repository as a deploy key", e.Host, ssh.FingerprintSHA256(signer.PublicKey()))
 	case len(shown) > 0:
@@ -184,8 +185,8 @@ func explain(err error, hasCredentials bool) error {
 	}
 	_, otherProtocol := errors.AsType[*packp.ErrUnexpectedData](err)
 	switch {
-	case errors.Is(unwrap(err), errOnNode):
-		return errOnNode
+	case errors.Is(unwrap(err), outbound.ErrRefused):
+		return outbound.ErrRefused
 	case refused && hasCredentials:
 		return errors.New("the server does not accept the credentials: has the token expired?")
 	case refused:

@@ -61,7 +61,7 @@ func (s *server) distribution(w http.ResponseWriter, r *request) error {
 	r.Request = r.WithContext(ctx)
 	s.logIn(r)
 	a := &answer{header: http.Header{}}
-	err := s.engine.pass(a, r)
+	err := s.askRegistry(a, r)
 	if (err != nil || a.failed()) && s.managing() {
 		r.Request = asked
 		q := url.Values{"image": {imageInPath(r)}}

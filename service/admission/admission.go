@@ -68,7 +68,7 @@ func Admit(ctx context.Context, c *control.Control, v *store.View, old *api.Serv
 		}
 	}
 	e := examination{c: c, view: v, logins: LoginsFor(v, old, spec, auth)}
-	problems := e.examine(ctx, policies, subjects)
+	problems := e.examine(c.LimitImages(ctx, spec, c.GuardsImages(v, old, spec)), policies, subjects)
 	if text := refusal(problems); text != "" {
 		return a, errdefs.ErrPermissionDenied.WithMessage(text)
 	}

@@ -11,6 +11,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/outbound"
 	"shoal/internal/policy"
 	"shoal/internal/policy/cosign"
 	"shoal/service/specs"
@@ -173,5 +174,9 @@ func (e *examination) reports(ctx context.Context, policies []*api.Policy, image
 func (e *examination) scan(ctx context.Context, at, image, digest string) (*api.ScanReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, scannerTime)
 	defer cancel()
+	// The scanner pulls the image, and may run on this node.
+	if err := outbound.CheckImage(ctx, outbound.RegistryLimit(ctx, api.ImageHost(image)), image); err != nil {
+		return nil, err
+	}
 	return e.c.Facts.Scan(ctx, at, image, digest)
 }

@@ -104,7 +104,8 @@ func TestPolicies(ctx context.Context, c *control.Control, name string) ([]api.P
 			e := examination{c: c, view: v}
 			for _, s := range services {
 				e.logins = LoginsFor(v, s, &s.Spec, "")
-				problems := e.examine(ctx, policies, policySubjects(v, &s.Spec))
+				limited := c.LimitImages(ctx, &s.Spec, s.Requester.HasGuardedImages())
+				problems := e.examine(limited, policies, policySubjects(v, &s.Spec))
 				mu.Lock()
 				for _, p := range problems {
 					p.Service = s.Spec.Name
@@ -137,7 +138,7 @@ func AddReport(ctx context.Context, c *control.Control, image, auth string, text
 		return "", control.Invalid("image %q: must be the name of an image in a registry", image)
 	}
 	e := examination{c: c, view: v, logins: func(image string) []string { return v.RegistryAuths(image, auth) }}
-	digest, err := e.digestOf(ctx, image)
+	digest, err := e.digestOf(c.LimitImage(ctx, image), image)
 	if err != nil {
 		return "", errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("the digest of %s is unknown: %v; or give the image as NAME@DIGEST", strings.ToValidUTF8(image, "?"), err))
 	}

@@ -182,7 +182,7 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*de
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	d := &deployment{follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: by.Caller(), token: given.statusToken, guarded: guarded(by)}
+	d := &deployment{follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: by.Caller(), token: given.statusToken, guarded: by.IsGuarded(g.Stack)}
 	found, err := f.Control.Repositories.Fetch(ctx, api.GitFetch{
 		URL: g.URL, Ref: g.Ref, HostKey: g.HostKey, Credentials: given.credentials, Guarded: d.guarded,
 		Dir: filepath.Join(d.dir, Files), Have: have,

@@ -96,15 +96,12 @@ func resolve(ctx context.Context, c *control.Control, s *api.GitSpec, credential
 	defer end()
 	asking, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	found, err := c.Repositories.Fetch(asking, api.GitFetch{URL: s.URL, Ref: s.Ref, HostKey: s.HostKey, Credentials: credentials, Guarded: guarded(c)})
+	found, err := c.Repositories.Fetch(asking, api.GitFetch{URL: s.URL, Ref: s.Ref, HostKey: s.HostKey, Credentials: credentials, Guarded: c.IsGuarded(s.Stack)})
 	if err != nil {
 		return found, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("repository %s: %v", s.URL, err))
 	}
 	return found, nil
 }
-
-// guarded reports whether a caller is kept from the addresses that only the leader itself reaches.
-func guarded(c *control.Control) bool { return !c.Grant().Everything() }
 
 func mayFollow(v *store.View, stack string) error {
 	if _, is := v.StackPreviews.One(store.ByName, stack); is {

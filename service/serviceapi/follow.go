@@ -100,7 +100,7 @@ type follower struct {
 	busy sync.Mutex
 
 	notBefore time.Time
-	// answers are kept by their questions, so that services with the same image and credentials share them.
+	// answers are kept by their questions, so that services with the same image, credentials and limit share them.
 	answers map[string]*registryAnswer
 	// looked has, by service ID, when each was last looked at, and with what image and rule.
 	looked map[string]look
@@ -217,11 +217,13 @@ func updateImage(ctx context.Context, by *control.Control, s *api.Service, image
 func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string, fresh time.Time) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
+	guarded := s.Requester.HasGuardedImages()
+	ctx = f.c.LimitImages(ctx, &s.Spec, guarded)
 	image := s.Spec.TaskTemplate.ContainerSpec.Image
 	repository, tag := api.SplitImage(image)
 	logins, tags := admission.LoginsFor(f.c.View(), s, &s.Spec, "")(image), []string{tag}
 	if versions, err := api.ParseVersionRange(s.Spec.Labels[api.FollowLabel]); err == nil {
-		all, err := f.ask(repository, logins, fresh, func() ([]string, error) { return f.from.Tags(ctx, repository, logins) })
+		all, err := f.ask(repository, logins, guarded, fresh, func() ([]string, error) { return f.from.Tags(ctx, repository, logins) })
 		if err != nil {
 			return "", err
 		}
@@ -230,7 +232,7 @@ func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string,
 	}
 	for _, tag := range tags {
 		name := repository + ":" + tag
-		digest, err := f.ask(name, logins, fresh, func() ([]string, error) {
+		digest, err := f.ask(name, logins, guarded, fresh, func() ([]string, error) {
 			digest, err := f.from.Current(ctx, name, logins)
 			return []string{digest}, err
 		})
@@ -248,8 +250,8 @@ func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string,
 func sameImage(a, b string) bool { return specs.ImageName(a) == specs.ImageName(b) }
 
 // ask returns the registry's answer about something, unless there is one from fresh on.
-func (f *follower) ask(about string, logins []string, fresh time.Time, request func() ([]string, error)) ([]string, error) {
-	question := about + " " + strings.Join(logins, " ")
+func (f *follower) ask(about string, logins []string, guarded bool, fresh time.Time, request func() ([]string, error)) ([]string, error) {
+	question := fmt.Sprintf("%s %q %t", about, logins, guarded)
 	if a := f.answers[question]; a != nil && !a.at.Before(fresh) {
 		return a.values, a.err
 	}

@@ -80,6 +80,7 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 				"%d commands run like service %s, which is the limit: wait for one to end; 'shoal service ps %[2]s' lists them", len(n), s.Spec.Name))
 		}
 		own := api.OneOff{Kind: api.OneOffRun, Until: c.Now().Add(RunLease).UTC(), Size: o.Size, Scope: c.ScopeIn(&tx.View, service.StackOf(&tx.View, s.Spec.Labels))}
+		own.GuardedImages = c.GuardsImages(&tx.View, s, &spec)
 		var r *api.Revision
 		r, t = service.NewOneOff(s.ID, spec, images, own, c.Now().UTC())
 		// The output is the client's alone, and may be a dump of any size.

@@ -252,6 +252,7 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 		return err
 	}
 	c.SetRequester(&tx.View, s, old) // compares specs, in which networks now have their IDs
+	c.SetImageGuard(&tx.View, s, old, ch.followed != nil)
 	keepAuthor(c, &tx.View, s, old, ch)
 	var err error
 	if s.Homes, err = volumeapi.Homes(&tx.View, s, old); err != nil {

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/internal/api"
+	"shoal/internal/outbound"
 )
 
 // registryTimeout is how long a registry has to answer if there is a local image to
@@ -37,21 +38,29 @@ func (e *Executor) Pull(ctx context.Context, a *api.Assignment, _ func(string)) 
 		return err
 	}
 	return e.pullOnce(ctx, c, wantedImage{
-		ref: cs.Image, ids: a.Revision.Images.IDs, fixed: pinned(cs.Image), auths: credentials(a), key: a.Revision.ID,
+		ref: cs.Image, ids: a.Revision.Images.IDs, fixed: pinned(cs.Image), auths: credentials(a), key: a.Revision.ID, limit: a.PullLimit,
 	})
 }
 
 // pullNow pulls an image, unless that failed recently. With a local image to fall back
 // to, the backoff is unnecessary.
 func (e *Executor) pullNow(ctx context.Context, c *client.Client, w wantedImage, local bool) (pulled bool, err error) {
+	if err := outbound.CheckImage(ctx, w.limit, w.ref); err != nil {
+		if local {
+			e.log.Info("may not pull the image; using the local one", zap.String("image", w.ref), zap.Error(err))
+			return false, nil
+		}
+		// Other nodes may still have the image.
+		return false, &engineError{text: "No such image: " + familiar(w.ref) + " (" + err.Error() + ")", kind: errdefs.ErrNotFound}
+	}
 	if local {
-		return e.pull(ctx, c, w.ref, w.auths, local)
+		return e.pull(ctx, c, w, local)
 	}
 	attempt := attemptOf(w.key, strings.Join(w.auths, " "))
 	if err := e.failures.check(w.ref, attempt); err != nil {
 		return false, err
 	}
-	pulled, err = e.pull(ctx, c, w.ref, w.auths, local)
+	pulled, err = e.pull(ctx, c, w, local)
 	if err == nil || errdefs.IsNotFound(err) { // any other error says nothing about the image
 		e.failures.note(w.ref, attempt, err)
 	}
@@ -59,12 +68,13 @@ func (e *Executor) pullNow(ctx context.Context, c *client.Client, w wantedImage,
 }
 
 // pull tries the registry, and falls back to the local image if that fails.
-func (e *Executor) pull(ctx context.Context, c *client.Client, ref string, auths []string, local bool) (pulled bool, err error) {
+func (e *Executor) pull(ctx context.Context, c *client.Client, w wantedImage, local bool) (pulled bool, err error) {
+	ref := w.ref
 	patience := time.Duration(0)
 	if local {
 		patience = registryTimeout
 	}
-	for _, auth := range auths {
+	for _, auth := range w.auths {
 		if err = e.fetchNew(ctx, c, ref, auth, patience); err == nil || !refusedLogin(err) {
 			break
 		}
@@ -84,15 +94,27 @@ func (e *Executor) pull(ctx context.Context, c *client.Client, ref string, auths
 	if refusedLogin(err) {
 		kind = errors.Join(kind, errdefs.ErrUnauthenticated)
 	}
-	return false, &engineError{text: "No such image: " + familiar(ref) + " (" + whyNotPulled(err) + ")", kind: kind}
+	return false, &engineError{text: "No such image: " + familiar(ref) + " (" + e.explainPull(w.limit, ref, err) + ")", kind: kind}
 }
+
+// explainPull returns why a pull has failed, as far as the caller who named the image may know.
+func (e *Executor) explainPull(limit *api.OutboundLimit, ref string, err error) string {
+	why := whyNotPulled(err)
+	if limit == nil || why == notInRegistry {
+		return why
+	}
+	e.log.Warn("cannot pull the image", zap.String("image", ref), zap.String("error", why))
+	return outbound.SafeReason(why) + "; the node's log has the engine's full message"
+}
+
+const notInRegistry = "its registry does not have it"
 
 // whyNotPulled returns the engine's reason on one line. Each version of the engine says in other words, and more than
 // once, that a registry lacks an image.
 func whyNotPulled(err error) string {
 	why := oneLine(err.Error())
 	if strings.Contains(why, "manifest unknown") || strings.HasSuffix(why, ": not found") {
-		return "its registry does not have it"
+		return notInRegistry
 	}
 	return why
 }

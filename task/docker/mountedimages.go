@@ -40,7 +40,7 @@ func (e *Executor) pullMounted(ctx context.Context, a *api.Assignment) error {
 			return err
 		}
 		err = e.pullOnce(ctx, c, wantedImage{
-			ref: ref, fixed: true, auths: mountCredentials(a, ref), key: a.Revision.ID + " " + ref,
+			ref: ref, fixed: true, auths: mountCredentials(a, ref), key: a.Revision.ID + " " + ref, limit: a.PullLimit,
 		})
 		if err != nil {
 			return err

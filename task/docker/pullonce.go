@@ -7,6 +7,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
+
+	"shoal/internal/api"
 )
 
 // pulls ensures that each image is pulled once per revision. All tasks of a revision on
@@ -39,6 +41,7 @@ type wantedImage struct {
 	fixed bool     // the registry need not be asked if the engine has the image
 	auths []string // credentials to try
 	key   string   // in pulls: the revision, and for other images than its own also their name
+	limit *api.OutboundLimit
 }
 
 // pullOnce makes sure that the engine has an image. Calls with the same key share an attempt.

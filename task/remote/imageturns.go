@@ -15,6 +15,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/outbound"
 )
 
 const (
@@ -171,9 +172,9 @@ func (n *Nodes) ImageTurn(ctx context.Context, nodeID string, r api.ImageTurnReq
 	})
 	switch {
 	case out.ID != "":
-		out.Proof, ok = n.proof(ctx, key, task.logins, out.ID)
+		out.Proof, ok = n.proof(ctx, key, task, out.ID)
 	case out.Wait != "":
-		ok = len(n.proofs(ctx, key, task.logins)) > 0 // otherwise, waiting would be in vain
+		ok = len(n.proofs(ctx, key, task)) > 0 // otherwise, waiting would be in vain
 	}
 	if !ok {
 		return api.ImageTurn{}, nil
@@ -185,14 +186,14 @@ func (n *Nodes) ImageTurn(ctx context.Context, nodeID string, r api.ImageTurnReq
 }
 
 // proofs asks the registry itself: a node could report any image, or one that the credentials do not open.
-func (n *Nodes) proofs(ctx context.Context, key turnKey, logins []string) []api.ImageProof {
+func (n *Nodes) proofs(ctx context.Context, key turnKey, task pinned) []api.ImageProof {
 	if n.Manifests == nil {
 		return nil
 	}
 	return n.turns.proofs(key, time.Now(), func() []api.ImageProof {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), proofTime) // others may wait for the same answer
 		defer cancel()
-		found, err := n.Manifests.ImageProofs(ctx, key.image, key.kind, logins)
+		found, err := n.Manifests.ImageProofs(outbound.WithLimit(ctx, task.limit), key.image, key.kind, task.logins)
 		if err != nil {
 			n.Log.Info("cannot verify an image; each node pulls it", zap.String("image", key.image), zap.Error(err))
 		}
@@ -201,8 +202,8 @@ func (n *Nodes) proofs(ctx context.Context, key turnKey, logins []string) []api.
 }
 
 // proof returns the proof that a key's digest means an image.
-func (n *Nodes) proof(ctx context.Context, key turnKey, logins []string, id string) (api.ImageProof, bool) {
-	for _, p := range n.proofs(ctx, key, logins) {
+func (n *Nodes) proof(ctx context.Context, key turnKey, task pinned, id string) (api.ImageProof, bool) {
+	for _, p := range n.proofs(ctx, key, task) {
 		if p.Proves(key.image, id, key.kind) {
 			return p, true
 		}
@@ -215,7 +216,7 @@ func (n *Nodes) proof(ctx context.Context, key turnKey, logins []string, id stri
 func (n *Nodes) mayHavePulled(ctx context.Context, v *store.View, nodeID, imageID string) bool {
 	for _, key := range n.turns.gave(imageID, time.Now()) {
 		if task, ok := pinnedTask(v, nodeID, key.image); ok && task.login == key.login {
-			if _, ok := n.proof(ctx, key, task.logins, imageID); ok {
+			if _, ok := n.proof(ctx, key, task, imageID); ok {
 				return true
 			}
 		}
@@ -227,7 +228,8 @@ func (n *Nodes) mayHavePulled(ctx context.Context, v *store.View, nodeID, imageI
 type pinned struct {
 	logins    []string // credentials for its registry
 	login     [sha256.Size]byte
-	preparing bool // one of them has no container yet
+	limit     *api.OutboundLimit // for requests to its registry
+	preparing bool               // one of them has no container yet
 }
 
 // pinnedTask finds a node's tasks with an image that has a digest.
@@ -241,10 +243,13 @@ func pinnedTask(v *store.View, nodeID, image string) (out pinned, ok bool) {
 			continue
 		}
 		if !ok {
-			given := ""
+			given, guarded := "", true
 			if s, found := v.Services.Get(t.ServiceID); found {
 				given = s.RegistryAuthFor(image)
+				guarded = s.HasGuardedImages(t)
 			}
+			// A port in host mode may belong to another program on the leader than on the task's node.
+			out.limit = v.ImageLimit("", &r.Spec, guarded)
 			text, _ := json.Marshal([]string{v.RegistryAuth(image), given}) // strings always encode
 			out.login, out.logins, ok = sha256.Sum256(text), v.RegistryAuths(image, given), true
 		}

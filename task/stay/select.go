@@ -28,7 +28,7 @@ func Select(s *api.NodeState) *api.NodeState {
 	}
 	for id, a := range s.Tasks {
 		if stays(a) {
-			out.Tasks[id] = &api.Assignment{Task: a.Task, Revision: a.Revision, AllowFrom: a.AllowFrom, Scope: a.Scope, Stay: true}
+			out.Tasks[id] = &api.Assignment{Task: a.Task, Revision: a.Revision, AllowFrom: a.AllowFrom, Scope: a.Scope, Stay: true, PullLimit: a.PullLimit}
 			addFiles(out, s, a)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
+	"shoal/internal/outbound"
 	"shoal/internal/policy/cosign"
 )
 
@@ -31,7 +32,8 @@ const (
 	cosignType = "application/vnd.dev.cosign."         // its older format
 )
 
-// Source asks registries for images and their signatures, and scanners for reports.
+// Source asks registries for images and their signatures, and scanners for reports. Requests to registries are
+// subject to the limit of their context; see outbound.WithLimit.
 type Source struct {
 	certs string // directory with certificates of registries, as the engine has it
 }
@@ -89,10 +91,11 @@ func (r *Source) Signatures(ctx context.Context, image, digest string, logins []
 
 // login calls ask with the first credentials that the registry accepts, and last without any.
 func (r *Source) login(ctx context.Context, repo name.Repository, logins []string, ask func(*session) error) (err error) {
-	rt, err := r.transport(repo.RegistryStr())
+	base, err := r.transport(repo.RegistryStr())
 	if err != nil {
 		return err
 	}
+	rt := outbound.NewTransport(outbound.RegistryLimit(ctx, repo.RegistryStr()), base)
 	defer rt.CloseIdleConnections()
 	way := &polite{RoundTripper: limited{rt}}
 	defer func() { err = way.mark(err) }()
@@ -153,6 +156,8 @@ func explain(ctx context.Context, repo name.Repository, err error) error {
 		return nil
 	case ctx.Err() != nil:
 		return fmt.Errorf("registry %s did not answer in time", repo.RegistryStr())
+	case errors.Is(err, outbound.ErrRefused):
+		return fmt.Errorf("registry %s: %w", repo.RegistryStr(), outbound.ErrRefused)
 	case isMissing(err):
 		return fmt.Errorf("registry %s does not have it", repo.RegistryStr())
 	}
