@@ -105,6 +105,8 @@ type BuildRequest struct {
 	// Logins has the registries that the Dockerfile names, with credentials in the format of
 	// X-Registry-Auth. The leader replaces "" with those of the cluster.
 	Logins map[string]string `json:",omitempty"`
+	// Limit is set by the leader, from the caller's rights; nil for no limit.
+	Limit *BuildLimit `json:",omitempty"`
 }
 
 // Image returns the name of the image.

@@ -3,7 +3,7 @@ package api
 // OutboundLimit keeps the connections that are opened for a caller away from the addresses of OnlyFromNode. Its
 // fields are exceptions for registries. A nil limit allows all addresses. Package outbound enforces it.
 type OutboundLimit struct {
-	// Ports are allowed on loopback addresses, because the cluster itself publishes them there.
+	// Ports are allowed on 127.0.0.1 and ::1, because the cluster itself publishes them there.
 	Ports []uint16 `json:",omitempty"`
 	// Registries are hosts, as in image references, for which the cluster has a login. They may have any address.
 	Registries []string `json:",omitempty"`

@@ -27,7 +27,10 @@ func check(limit *api.OutboundLimit, to netip.AddrPort) error {
 	if limit == nil || !api.OnlyFromNode(to.Addr()) {
 		return nil
 	}
-	if to.Addr().IsLoopback() && slices.Contains(limit.Ports, to.Port()) {
+	// The routing mesh leaves the other loopback addresses to the node's own programs.
+	addr := to.Addr().Unmap()
+	isLocalhost := addr == netip.AddrFrom4([4]byte{127, 0, 0, 1}) || addr == netip.IPv6Loopback()
+	if isLocalhost && slices.Contains(limit.Ports, to.Port()) {
 		return nil
 	}
 	return ErrRefused

@@ -20,7 +20,7 @@ func TestCheckDialed(t *testing.T) {
 		"192.0.2.1:443": true, "10.0.0.1:22": true, "[2001:db8::1]:443": true,
 		"127.8.0.1:80": false, "[::1]:80": false, "[::ffff:127.0.0.1]:80": false, "0.0.0.0:80": false, "[::%lo]:80": false,
 		"169.254.1.1:80": false, "[fe80::1%eth0]:80": false, ":80": false,
-		"127.0.0.1:5000": true, "[::1]:5000": true, "169.254.1.1:5000": false,
+		"127.0.0.1:5000": true, "[::1]:5000": true, "127.0.0.53:5000": false, "169.254.1.1:5000": false,
 	} {
 		if err := checkDialed(limit, address); (err == nil) != allowed {
 			t.Errorf("%s: %v", address, err)

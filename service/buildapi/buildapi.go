@@ -106,6 +106,7 @@ func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node st
 	if err != nil {
 		return "", nil, err
 	}
+	r.Limit = limitOf(c, v, &r, nodeID)
 	node = control.NodeName(v, nodeID)
 	r.Logins = withClusterLogins(v, r.Logins)
 	if stream, err = c.Builders.Build(ctx, nodeID); err == nil {

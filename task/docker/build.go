@@ -34,6 +34,15 @@ func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Write
 	if err != nil {
 		return "", engineLost(err)
 	}
+	isClassic := ping.BuilderVersion == build.BuilderV1
+	if job.Limit != nil {
+		return e.buildLimited(ctx, c, job, isClassic, progress)
+	}
+	return buildWith(ctx, c, job, isClassic, progress)
+}
+
+// buildWith gives a job to the engine as it is.
+func buildWith(ctx context.Context, c *client.Client, job builder.Job, isClassic bool, progress io.Writer) (id string, err error) {
 	logins := map[string]registry.AuthConfig{}
 	for host, encoded := range job.Logins {
 		login, err := registry.DecodeAuthConfig(encoded)
@@ -47,7 +56,7 @@ func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Write
 	defer feeding.Wait()
 	defer cancel()
 	options := buildOptions(job.BuildRequest)
-	if ping.BuilderVersion == build.BuilderV1 {
+	if isClassic {
 		if len(job.Secrets) > 0 {
 			return "", errors.New("secrets need BuildKit, which features.buildkit in the engine's daemon.json turns off")
 		}

@@ -18,6 +18,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/notify"
 	"shoal/task"
+	"shoal/task/builder"
 )
 
 // dialTimeout bounds how long an engine may take to answer the first request.
@@ -85,6 +86,7 @@ type Executor struct {
 	// failures are the images that could not be pulled.
 	failures *failures
 	disk     *diskUsage
+	relays   builder.RelayServer // for the downloads of limited builds
 
 	mu     sync.Mutex
 	client *client.Client // nil until the first connection to the engine
@@ -193,6 +195,7 @@ func (e *Executor) speaks(version string) bool {
 func (e *Executor) Close() error {
 	e.probes.close()
 	e.disk.close()
+	e.relays.Close()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.origins != nil {

@@ -120,7 +120,7 @@ func whyNotPulled(err error) string {
 }
 
 // fetch pulls an image. If patience is set, the registry must answer within it.
-func fetch(ctx context.Context, c *client.Client, ref, auth string, patience time.Duration) error {
+func fetch(ctx context.Context, c *client.Client, ref string, options image.PullOptions, patience time.Duration) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	answered := func() {}
@@ -130,7 +130,7 @@ func fetch(ctx context.Context, c *client.Client, ref, auth string, patience tim
 		answered = func() { t.Stop() }
 	}
 	err := func() error {
-		progress, err := c.ImagePull(ctx, ref, image.PullOptions{RegistryAuth: auth})
+		progress, err := c.ImagePull(ctx, ref, options)
 		if err != nil {
 			return err
 		}

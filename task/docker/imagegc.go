@@ -21,7 +21,7 @@ var _ imagegc.Engine = (*Executor)(nil)
 
 // fetchNew is fetch, and reports the image to Config.Pulled.
 func (e *Executor) fetchNew(ctx context.Context, c *client.Client, ref, auth string, patience time.Duration) error {
-	return e.recordNew(ctx, c, ref, ref, func() error { return fetch(ctx, c, ref, auth, patience) })
+	return e.recordNew(ctx, c, ref, ref, func() error { return fetch(ctx, c, ref, image.PullOptions{RegistryAuth: auth}, patience) })
 }
 
 // recordNew calls get, which gets an image for a task, and reports that to Config.Pulled. id is

@@ -112,6 +112,12 @@ func TestBuild(t *testing.T) {
 	serves("two")
 	testbed.Must(t, m.Shoal("service", "rollback", "shop_web"))
 	serves("one")
+
+	// The token may download from the cluster's published port, but not from a loopback address.
+	s.write(t, "Dockerfile", fmt.Sprintf("FROM %s AS run\nARG FILE=page\nADD %s$FILE /got/\nRUN test -s /got/page && exit 9", base, url(m, "8080")))
+	refused(t, deploy("one", "shop"), "exit code: 9")
+	s.write(t, "Dockerfile", "FROM scratch AS run\nADD http://127.0.0.1:8080/page /got")
+	refused(t, deploy("one", "shop"), "ADD http://127.0.0.1:8080/page", "--allow host-network")
 }
 
 // TestBuildFaults takes the leader, the node that builds and its engine away during builds, and sends a

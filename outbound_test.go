@@ -1,0 +1,116 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Why a file may open connections.
+const (
+	guardedAddress = "a limited caller can name the address, and package outbound checks it"
+	adminAddress   = "an administrator chooses the address"
+	clusterAddress = "the address is that of a node, a task or a local socket"
+	clientOnly     = "it runs only in the user's own process"
+)
+
+// connectingFiles lists every file that opens connections, or has an engine open them.
+var connectingFiles = map[string]string{
+	"cli/command/autostart.go":           clientOnly,
+	"cli/command/client.go":              clientOnly,
+	"cli/console/page.go":                clusterAddress,
+	"cli/dialstdio.go":                   clientOnly,
+	"cli/login/pin.go":                   clientOnly,
+	"cli/login/provider.go":              adminAddress,
+	"cli/registry/artifact.go":           clientOnly, // the console and git deployments refuse oci://
+	"cli/registry/connect.go":            clientOnly,
+	"cli/service/image.go":               clusterAddress, // asks /distribution
+	"cli/swarmimport/back.go":            clientOnly,
+	"cli/swarmimport/newcluster.go":      clientOnly,
+	"cli/swarmimport/stages.go":          clientOnly,
+	"cli/ui/ui.go":                       clientOnly,
+	"cluster/acme/authority.go":          adminAddress,
+	"cluster/dial.go":                    clusterAddress,
+	"cluster/gossip/network.go":          clusterAddress,
+	"cluster/gossip/transport.go":        clusterAddress,
+	"cluster/membership/epoch.go":        clusterAddress,
+	"cluster/membership/join.go":         adminAddress,
+	"cluster/membership/underlay.go":     clusterAddress,
+	"cluster/nodenet/forward.go":         clusterAddress,
+	"cluster/streams.go":                 clusterAddress,
+	"internal/alert/answer.go":           adminAddress,
+	"internal/alert/mail.go":             adminAddress,
+	"internal/audit/outlet.go":           adminAddress,
+	"internal/audit/syslog.go":           adminAddress,
+	"internal/daemon/console_linux.go":   clusterAddress,
+	"internal/git/guard.go":              guardedAddress,
+	"internal/git/remote.go":             guardedAddress,
+	"internal/git/status.go":             guardedAddress,
+	"internal/httpapi/engine.go":         clusterAddress,
+	"internal/httpapi/forward.go":        clusterAddress,
+	"internal/idtoken/keys.go":           adminAddress,
+	"internal/outbound/outbound.go":      guardedAddress,
+	"internal/policy/facts/referrers.go": guardedAddress,
+	"internal/policy/facts/registry.go":  guardedAddress,
+	"internal/policy/facts/scanner.go":   adminAddress,
+	"internal/policy/facts/transport.go": guardedAddress,
+	"internal/sockets/listen.go":         clusterAddress,
+	"internal/sockets/open.go":           clusterAddress,
+	"lb/proxy/backends_linux.go":         clusterAddress,
+	"lb/router/abandoned.go":             clusterAddress,
+	"lb/router/backend.go":               clusterAddress,
+	"lb/router/console.go":               clusterAddress,
+	"lb/router/control.go":               clusterAddress,
+	"lb/router/directory.go":             clusterAddress,
+	"lb/router/forwardauth.go":           "its dialer has a check of its own, which also refuses the tasks of other stacks",
+	"lb/router/health.go":                clusterAddress,
+	"lb/router/passon.go":                clusterAddress,
+	"network/plugin/plugin_linux.go":     clusterAddress,
+	"network/underlay/device_linux.go":   clusterAddress,
+	"network/wireguard/device_linux.go":  clusterAddress,
+	"task/builder/relay.go":              guardedAddress,
+	"task/docker/buildlimit.go":          guardedAddress,
+	"task/docker/build.go":               guardedAddress,
+	"task/docker/image.go":               guardedAddress,
+	"task/docker/listening.go":           clusterAddress,
+	"task/volume/target/link.go":         adminAddress,
+	"task/volume/target/s3request.go":    adminAddress,
+}
+
+var opensConnection = regexp.MustCompile(strings.Join([]string{
+	`\b(http\.Client|http\.Transport|http2\.Transport|httputil\.ReverseProxy)\{`,
+	`(new\(|var \w+ )(http\.Client|http\.Transport)\b`,
+	`\bhttp\.(DefaultClient|DefaultTransport|Get\(|Head\(|Post\(|PostForm\()`,
+	`\b(net|tls|ssh|smtp|websocket|grpc)\.Dial`,
+	`\bremote\.(DefaultTransport|NewPuller\(|NewPusher\(|Get\(|Head\(|Image\(|Index\(|List\()`,
+	`\.(ImagePull|ImageBuild|DistributionInspect)\(`,
+}, "|"))
+
+// TestConnectionsAreListed makes the author of a new client or dialer decide who chooses its address.
+func TestConnectionsAreListed(t *testing.T) {
+	found := map[string]bool{}
+	err := filepath.WalkDir(".", func(file string, _ fs.DirEntry, err error) error {
+		file = filepath.ToSlash(file)
+		if err != nil || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") || within(file, "internal/test") {
+			return err
+		}
+		text, err := os.ReadFile(file)
+		use := opensConnection.Find(text)
+		found[file] = use != nil
+		if use != nil && connectingFiles[file] == "" {
+			t.Errorf("%s uses %s: add the file to connectingFiles, and use package outbound if a limited caller can name the address", file, use)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file := range connectingFiles {
+		if !found[file] {
+			t.Errorf("%s opens no connections: remove it from connectingFiles", file)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package dockerfile
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/distribution/reference"
+	"github.com/moby/buildkit/frontend/dockerfile/parser"
+
+	"shoal/internal/api"
+)
+
+// imageID matches what an engine may take for the ID of any image that it has.
+var imageID = regexp.MustCompile(`^(sha256:)?[0-9a-f]+$`)
+
+// checkReference is checkName for a text that must be the name of an image.
+func checkReference(image string, stacks []string) error {
+	if err := checkName(image, stacks); err != nil {
+		return err
+	}
+	if _, err := reference.ParseNormalizedNamed(image); err != nil {
+		return fmt.Errorf("%q is neither a stage nor an image: %w", image, err)
+	}
+	return nil
+}
+
+// checkName returns an error for an image that was built for another stack than these; none stands for all.
+func checkName(image string, stacks []string) error {
+	if len(stacks) == 0 {
+		return nil
+	}
+	if imageID.MatchString(image) {
+		return fmt.Errorf("%s could be the ID of another stack's image: use the name of an image or a stage", image)
+	}
+	repository, _ := api.SplitImage(image)
+	isOwn := func(stack string) bool { return path.Dir(repository) == path.Dir(api.BuildRepository(stack, "")) }
+	if api.IsBuilt(repository) && !slices.ContainsFunc(stacks, isOwn) {
+		return fmt.Errorf("image %s was built for another stack: use one of stack %s, or an image from a registry", image, strings.Join(stacks, ", "))
+	}
+	return nil
+}
+
+// officialFrontends interpret a Dockerfile as this package does. Any other frontend is a program that can make the
+// engine fetch anything.
+var officialFrontends = []string{"docker/dockerfile", "docker/dockerfile-upstream"}
+
+// frontends returns the images that a build names to interpret its Dockerfile.
+func frontends(r *api.BuildRequest) (images []string) {
+	if image, _, _, ok := parser.DetectSyntax([]byte(r.Dockerfile)); ok {
+		images = append(images, image)
+	}
+	if value, ok := r.Args["BUILDKIT_SYNTAX"]; ok {
+		image, _, _ := strings.Cut(strings.TrimSpace(value), " ")
+		images = append(images, image)
+	}
+	return images
+}
+
+// checkedDirectives returns the parser directives that the engine gets.
+func checkedDirectives(r *api.BuildRequest) (lines []string, err error) {
+	for _, image := range frontends(r) {
+		if repository, _ := api.SplitImage(image); !slices.Contains(officialFrontends, repository) {
+			return nil, unchecked(fmt.Sprintf("the frontend %q (# syntax or BUILDKIT_SYNTAX)", image), "use docker/dockerfile")
+		}
+	}
+	text := []byte(r.Dockerfile)
+	if escape, _, _, ok := parser.ParseDirective("escape", text); ok && escape != `\` {
+		return nil, unchecked("# escape="+escape, "remove the directive and use backslashes") // engines differ in where it applies
+	}
+	if image, _, _, ok := parser.DetectSyntax(text); ok {
+		lines = append(lines, "# syntax="+image)
+	}
+	if _, rules, _, ok := parser.ParseDirective("check", text); ok {
+		lines = append(lines, "# check="+rules)
+	}
+	return lines, nil
+}

@@ -1,0 +1,200 @@
+package dockerfile
+
+import (
+	"cmp"
+	"context"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/moby/buildkit/frontend/dockerfile/command"
+	"github.com/moby/buildkit/frontend/dockerfile/parser"
+
+	"shoal/internal/api"
+)
+
+const scratch = "scratch"
+
+// file is a parsed Dockerfile.
+type file struct {
+	args       map[string]string // of the build
+	globalArgs []*parser.Node    // before the first stage
+	globals    variables
+	stages     []*stage
+	byName     map[string]*stage
+}
+
+type stage struct {
+	from         *parser.Node
+	instructions []*parser.Node
+	name         string
+	platform     string
+	base         string
+	baseError    error  // why the base or the platform is unknown; it matters only if the stage is needed
+	parent       *stage // nil if the base is an image
+	isNeeded     bool
+
+	// These are known once the stage is rewritten.
+	variables variables
+	triggers  []*parser.Node
+}
+
+var (
+	stageName    = regexp.MustCompile(`^[a-z][a-z0-9_.-]*$`)
+	platformName = regexp.MustCompile(`^[\w./-]*$`)
+)
+
+func parse(ctx context.Context, r *api.BuildRequest) (*file, error) {
+	parsed, err := parser.Parse(strings.NewReader(r.Dockerfile))
+	if err != nil {
+		return nil, fmt.Errorf("parse the Dockerfile: %w", err)
+	}
+	f := &file{args: r.Args, globals: platformVariables(r), byName: map[string]*stage{}}
+	for _, n := range parsed.AST.Children {
+		if err := cmp.Or(ctx.Err(), f.add(n)); err != nil {
+			return nil, atLine(n, err)
+		}
+	}
+	if len(f.stages) == 0 {
+		return nil, errors.New("the Dockerfile has no FROM instruction")
+	}
+	return f, nil
+}
+
+func (f *file) add(n *parser.Node) error {
+	switch {
+	case !isInstruction(n.Value):
+		return fmt.Errorf("unknown instruction: %s", n.Value)
+	case keyword(n) == command.From:
+		return f.addStage(n)
+	case len(f.stages) > 0:
+		s := f.stages[len(f.stages)-1]
+		s.instructions = append(s.instructions, n)
+	case keyword(n) == command.Arg:
+		f.globalArgs = append(f.globalArgs, n)
+		f.declare(f.globals, n)
+	default:
+		return fmt.Errorf("%s comes before the first FROM instruction", n.Value)
+	}
+	return nil
+}
+
+func isInstruction(word string) bool {
+	_, ok := command.Commands[strings.ToLower(word)]
+	return ok
+}
+
+func (f *file) addStage(n *parser.Node) error {
+	s := &stage{from: n}
+	words := arguments(n)
+	switch {
+	case len(words) == 3 && strings.EqualFold(words[1], "as") && stageName.MatchString(strings.ToLower(words[2])):
+		s.name = strings.ToLower(words[2])
+	case len(words) != 1:
+		return errors.New("expected FROM IMAGE or FROM IMAGE AS NAME, with a name of letters, digits and _.- that begins with a letter")
+	}
+	s.base, s.baseError = f.globals.expand(words[0])
+	for _, flag := range n.Flags {
+		value, ok := strings.CutPrefix(flag, "--platform=")
+		if !ok {
+			return fmt.Errorf("unknown flag of FROM: %s", flag)
+		}
+		platform, err := f.globals.expand(value)
+		if !platformName.MatchString(platform) {
+			return fmt.Errorf("invalid platform %q", platform)
+		}
+		s.platform = platform
+		s.baseError = cmp.Or(s.baseError, err)
+	}
+	s.parent = f.byName[strings.ToLower(s.base)]
+	f.stages = append(f.stages, s)
+	if s.name != "" {
+		f.byName[s.name] = s
+	}
+	return nil
+}
+
+func (s *stage) fromLine(base string) string {
+	line := "FROM "
+	if s.platform != "" {
+		line += "--platform=" + s.platform + " "
+	}
+	line += base
+	if s.name != "" {
+		line += " AS " + s.name
+	}
+	return line
+}
+
+func (s *stage) platformOr(fallback string) string { return cmp.Or(s.platform, fallback) }
+
+// markNeeded marks the stages that the engine builds for a target.
+func (f *file) markNeeded(target string, allStages bool) error {
+	last := f.stages[len(f.stages)-1]
+	if target != "" {
+		last = f.byName[strings.ToLower(target)]
+	}
+	if last == nil {
+		return fmt.Errorf("target stage %q could not be found", target)
+	}
+	f.mark(last)
+	for i := 0; allStages && f.stages[i] != last; i++ {
+		f.mark(f.stages[i])
+	}
+	return nil
+}
+
+func (f *file) mark(s *stage) {
+	if s == nil || s.isNeeded {
+		return
+	}
+	s.isNeeded = true
+	f.mark(s.parent)
+	for _, n := range s.instructions {
+		for _, from := range fromsOf(n) {
+			f.mark(f.findStage(from))
+		}
+	}
+}
+
+// findStage returns the stage with a name or number; nil if there is none.
+func (f *file) findStage(from string) *stage {
+	if i, err := strconv.Atoi(from); err == nil && i >= 0 && i < len(f.stages) {
+		return f.stages[i]
+	}
+	return f.byName[strings.ToLower(from)]
+}
+
+// imagesOf returns the images that an instruction takes files from.
+func (f *file) imagesOf(n *parser.Node) (images []string) {
+	for _, from := range fromsOf(n) {
+		if from != "" && from != scratch && f.findStage(from) == nil {
+			images = append(images, from)
+		}
+	}
+	return images
+}
+
+// fromsOf returns the stages and images in the flags --from and --mount. Engines expand no variables in them.
+func fromsOf(n *parser.Node) (froms []string) {
+	for _, flag := range n.Flags {
+		switch name, value, _ := strings.Cut(flag, "="); name {
+		case "--from":
+			froms = append(froms, value)
+		case "--mount":
+			fields, err := csv.NewReader(strings.NewReader(value)).Read()
+			if err != nil {
+				froms = append(froms, flag) // it is refused as an invalid image
+			}
+			for _, field := range fields {
+				if key, from, _ := strings.Cut(field, "="); strings.EqualFold(key, "from") {
+					froms = append(froms, from)
+				}
+			}
+		}
+	}
+	return froms
+}
