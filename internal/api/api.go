@@ -332,8 +332,9 @@ type Revision struct {
 	Images ImageSet `json:",omitzero"`
 	// OneOff is set if it is that of one such task. It then has no number, and is no part of the history.
 	OneOff OneOffKind `json:",omitempty"`
-	// Scope is that of the requester who wrote the spec. It returns with a rollback to this revision.
-	Scope *Scope `json:",omitempty"`
+	// Scope and GuardedImages are those of the requester who wrote the spec. They return with a rollback to this revision.
+	Scope         *Scope `json:",omitempty"`
+	GuardedImages bool   `json:",omitempty"`
 }
 
 // SameExceptPlacement reports whether two revisions of a service differ only in where

@@ -31,7 +31,7 @@ func (c *Control) IsGuarded(stack string) bool {
 // and an administrator who changes another field does not approve the registry.
 func (c *Control) GuardsImages(v *store.View, old *api.Service, spec *swarm.ServiceSpec) bool {
 	isGuarded := c.IsGuarded(service.StackOf(v, spec.Labels))
-	if old == nil || addsRegistry(&old.Spec, spec) {
+	if old == nil || AddsRegistry(&old.Spec, spec) {
 		return isGuarded
 	}
 	if !old.Requester.HasGuardedImages() {
@@ -41,7 +41,8 @@ func (c *Control) GuardsImages(v *store.View, old *api.Service, spec *swarm.Serv
 	return isGuarded || !choosesImages
 }
 
-func addsRegistry(old, next *swarm.ServiceSpec) bool {
+// AddsRegistry reports whether a spec has an image from a registry that an earlier spec did not use.
+func AddsRegistry(old, next *swarm.ServiceSpec) bool {
 	return slices.ContainsFunc(api.ImagesOf(next), func(image string) bool {
 		return !slices.ContainsFunc(api.ImagesOf(old), func(known string) bool { return api.ImageHost(known) == api.ImageHost(image) })
 	})

@@ -57,35 +57,35 @@ func (c *Control) ScopeIn(v *store.View, stack string) *api.Scope {
 	return scope
 }
 
-// KeepAuthor is called after SetRequester for a spec that the caller did not write, as in a rollback. The spec keeps the
-// limits of its author, which is nil if an earlier release did not store it.
+// KeepAuthor is called after SetRequester and SetImageGuard for a spec that the caller did not write, as in a rollback.
+// The spec keeps the limits of its author, which is nil if an earlier release did not store it.
 func (c *Control) KeepAuthor(v *store.View, s *api.Service, author *api.Requester) {
-	switch {
-	case author == nil:
-	case c.rights.Everything():
-		s.Requester = author
-	default:
-		// What the cluster does later for the caller must not have the rights of an author who has more.
-		by := c.caller.Requester()
-		if by == nil {
-			return
-		}
-		by.Scope = c.ScopeIn(v, service.StackOf(v, s.Spec.Labels))
-		if s.Requester != nil && s.Requester.Scope != nil && by.Scope != nil {
-			by.Scope = s.Requester.Scope // SetRequester has added the volumes that the tasks keep
-		}
-		by.Scope = by.Scope.Intersect(author.Scope)
-		s.Requester = by
+	if author == nil {
+		return
 	}
+	if c.rights.Everything() {
+		s.Requester = author
+		return
+	}
+	// What the cluster does later for the caller must not have the rights of an author who has more.
+	by := c.caller.Requester()
+	by.Scope = c.ScopeIn(v, service.StackOf(v, s.Spec.Labels))
+	if by.Scope != nil && s.Scope() != nil {
+		by.Scope = s.Scope() // SetRequester has added the volumes that the tasks keep
+	}
+	by.GuardedImages = s.Requester.HasGuardedImages()
+	s.Requester = by
+	KeepLimits(s, author.Scope, author.GuardedImages)
 }
 
-// KeepScope is like KeepAuthor for a spec that has parts from several authors: it adds the limits of one of them.
-func KeepScope(s *api.Service, scope *api.Scope) {
-	if scope == nil || s.Requester == nil {
+// KeepLimits is like KeepAuthor for a spec that has parts from several authors: it adds the limits of one of them.
+func KeepLimits(s *api.Service, scope *api.Scope, guardedImages bool) {
+	if s.Requester == nil {
 		return
 	}
 	by := api.Clone(s.Requester)
 	by.Scope = by.Scope.Intersect(scope)
+	by.GuardedImages = by.GuardedImages || guardedImages
 	s.Requester = by
 }
 

@@ -1,6 +1,7 @@
 package releaseapi_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/mount"
@@ -14,13 +15,17 @@ import (
 	"shoal/service/serviceapi"
 )
 
-// mounting gives a service one volume, as a stack file of shop does. shop_b_data may turn out to be of stack shop_b.
+// mounting gives a service one volume, as a stack file of shop does, and an image from a registry of the same name.
+// shop_b_data may turn out to be of stack shop_b.
 func mounting(volume string) func(*swarm.ServiceSpec) {
 	return func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec.Image = strings.ReplaceAll(volume, "_", "-") + ".test/app"
 		options := &mount.VolumeOptions{Labels: map[string]string{api.StackLabel: "shop", "shoal.home": "false"}}
 		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: volume, Target: "/d", VolumeOptions: options}}
 	}
 }
+
+func isLimited(s *api.Service) bool { return !s.Scope().Owns("shop_b") && s.Requester.HasGuardedImages() }
 
 func TestRollbackKeepsLimitsOfAuthor(t *testing.T) {
 	stackRollback := func(w *world, by *control.Control) error {
@@ -61,8 +66,8 @@ func TestRollbackKeepsLimitsOfAuthor(t *testing.T) {
 					t.Fatal("the administrator's spec is limited")
 				}
 				w.must(rollBack(w, w.WithToken(token)))
-				if s := w.named("web"); s.Spec.TaskTemplate.ContainerSpec.Mounts[0].Source != "shop_b_data" || s.Scope().Owns("shop_b") {
-					t.Errorf("mounts %v, with scope %+v", s.Spec.TaskTemplate.ContainerSpec.Mounts, s.Scope())
+				if s := w.named("web"); s.Spec.TaskTemplate.ContainerSpec.Mounts[0].Source != "shop_b_data" || !isLimited(s) {
+					t.Errorf("mounts %v, with requester %+v", s.Spec.TaskTemplate.ContainerSpec.Mounts, s.Requester)
 				}
 			})
 		}
@@ -87,7 +92,7 @@ func TestPromotionKeepsLimitsOfAuthor(t *testing.T) {
 	canary := controltest.InStack("shop", api.CanaryOfLabel, "shop_web", api.CanaryLabel, "0%")
 	controltest.MustCreate(t, w.LimitedTo("shop"), controltest.Spec("shop_web-canary", canary, mounting("shop_b_data")))
 	w.must(serviceapi.Promote(t.Context(), w.WithToken(api.TokenRequest{Role: access.Admin}), "shop_web", "shop_web-canary"))
-	if s := w.named("web"); len(s.Spec.TaskTemplate.ContainerSpec.Mounts) != 1 || s.Scope().Owns("shop_b") {
-		t.Errorf("mounts %v, with scope %+v", s.Spec.TaskTemplate.ContainerSpec.Mounts, s.Scope())
+	if s := w.named("web"); len(s.Spec.TaskTemplate.ContainerSpec.Mounts) != 1 || !isLimited(s) {
+		t.Errorf("mounts %v, with requester %+v", s.Spec.TaskTemplate.ContainerSpec.Mounts, s.Requester)
 	}
 }

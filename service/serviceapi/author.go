@@ -18,12 +18,22 @@ func keepAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *chan
 		c.KeepAuthor(v, s, old.PreviousRequester)
 	case ch.Rollback:
 		if r, err := findRevision(v, old, ch.To); err == nil {
-			control.KeepScope(s, r.Scope)
+			control.KeepLimits(s, r.Scope, r.GuardedImages)
 		}
 	case ch.promotes != "":
-		// A canary without new names adds nothing that a scope limits, and the service keeps the names that it has.
-		if canary, err := control.FindService(c.Sees(v), ch.promotes); err == nil && !control.SameNames(&old.Spec, &s.Spec) {
-			control.KeepScope(s, canary.Scope())
+		if canary, err := control.FindService(c.Sees(v), ch.promotes); err == nil {
+			keepLimitsOfCanary(s, old, canary)
 		}
 	}
+}
+
+// keepLimitsOfCanary limits what a promoted canary adds to a service. The names and registries that the service had
+// before are not the choice of the canary's author.
+func keepLimitsOfCanary(s, old, canary *api.Service) {
+	var scope *api.Scope
+	if !control.SameNames(&old.Spec, &s.Spec) {
+		scope = canary.Scope()
+	}
+	isAuthorsRegistry := control.AddsRegistry(&old.Spec, &s.Spec) || old.Requester.HasGuardedImages()
+	control.KeepLimits(s, scope, isAuthorsRegistry && canary.Requester.HasGuardedImages())
 }

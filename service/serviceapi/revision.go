@@ -66,7 +66,8 @@ func withoutEarlier(tx *store.Tx, s *api.Service, r *api.Revision, found []api.N
 const maxChanges = 20
 
 func newRevision(tx *store.Tx, s *api.Service, found []api.NodeImage) (*api.Revision, error) {
-	r := &api.Revision{Meta: api.Meta{ID: api.NewID()}, ServiceID: s.ID, Number: 1, Images: api.FirstImages(found), Scope: s.Scope()}
+	r := &api.Revision{Meta: api.Meta{ID: api.NewID()}, ServiceID: s.ID, Number: 1, Images: api.FirstImages(found)}
+	r.Scope, r.GuardedImages = s.Scope(), s.Requester.HasGuardedImages()
 	r.Spec = service.WithCronjobCapabilities(s.Spec)
 	rebuilt := false
 	if o, ok := tx.Revisions.Get(s.Revision); ok && specs.ImageOf(&o.Spec) == specs.ImageOf(&s.Spec) {
