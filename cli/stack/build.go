@@ -3,8 +3,6 @@ package stack
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -228,10 +226,8 @@ func readBuildInput(path string) ([]byte, error) {
 // buildImage builds a service for each of its platforms. The tag is new, so that no other revision's image
 // loses its name.
 func (d *deployment) buildImage(ctx context.Context, b *imageBuild, quiet bool) (err error) {
-	tag := make([]byte, 6)
-	rand.Read(tag)
 	r := api.BuildRequest{
-		BuildSubject: b.subject, BuildOptions: b.BuildOptions, Tag: hex.EncodeToString(tag), Context: b.filesName,
+		BuildSubject: b.subject, BuildOptions: b.BuildOptions, Tag: api.NewBuildTag(), NewTag: true, Context: b.filesName,
 		NoCache: b.NoCache, Pull: b.Pull, Secrets: b.Secrets,
 	}
 	if r.Logins, err = d.buildLogins(ctx, b); err != nil {
@@ -239,11 +235,12 @@ func (d *deployment) buildImage(ctx context.Context, b *imageBuild, quiet bool) 
 	}
 	same := b.had != nil
 	for _, r.Platform = range b.plan.Platforms {
-		id, err := d.runBuild(ctx, r, b.files, quiet)
+		result, err := d.runBuild(ctx, r, b.files, quiet)
 		if err != nil {
 			return err
 		}
-		same = same && slices.Contains(b.plan.IDs, id)
+		r.Tag, r.NewTag = cmp.Or(result.Tag, r.Tag), false // all platforms share one name
+		same = same && slices.Contains(b.plan.IDs, result.ID)
 	}
 	if same { // no file changed that the image has
 		b.keep()

@@ -111,12 +111,12 @@ func (d *deployment) askBuildPlan(ctx context.Context, q api.BuildQuestion) (pla
 	return plan, err
 }
 
-// runBuild has a node build one image, and returns its ID. After an interruption, a node needs neither the
+// runBuild has a node build one image. After an interruption, a node needs neither the
 // files nor the steps again that it has.
-func (d *deployment) runBuild(ctx context.Context, r api.BuildRequest, files *buildcontext.Context, quiet bool) (id string, err error) {
+func (d *deployment) runBuild(ctx context.Context, r api.BuildRequest, files *buildcontext.Context, quiet bool) (result api.BuildResult, err error) {
 	var first bytes.Buffer
 	if err := api.WriteFrameJSON(&first, api.FrameOptions, r); err != nil {
-		return "", fmt.Errorf("its Dockerfile, arguments and secrets: %w", err)
+		return result, fmt.Errorf("its Dockerfile, arguments and secrets: %w", err)
 	}
 	progress, kept := d.Err, &tail{}
 	if quiet {
@@ -124,7 +124,7 @@ func (d *deployment) runBuild(ctx context.Context, r api.BuildRequest, files *bu
 	}
 	err = d.persist(ctx, func() (bool, error) {
 		a := &buildAttempt{deployment: d, request: r, files: files, progress: progress}
-		id, err = a.run(ctx, first.Bytes())
+		result, err = a.run(ctx, first.Bytes())
 		if err != nil && a.node != "" {
 			err = fmt.Errorf("on node %s: %w", a.node, err)
 		}
@@ -133,7 +133,7 @@ func (d *deployment) runBuild(ctx context.Context, r api.BuildRequest, files *bu
 	if err != nil {
 		_, _ = d.Err.Write(kept.data)
 	}
-	return id, err
+	return result, err
 }
 
 // buildAttempt is one request to build.
@@ -146,7 +146,7 @@ type buildAttempt struct {
 }
 
 // run sends the request, which is the first frame, and follows the build to its end.
-func (a *buildAttempt) run(ctx context.Context, first []byte) (id string, err error) {
+func (a *buildAttempt) run(ctx context.Context, first []byte) (result api.BuildResult, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	body, to := io.Pipe()
@@ -156,7 +156,7 @@ func (a *buildAttempt) run(ctx context.Context, first []byte) (id string, err er
 	defer silence.Stop()
 	answer, err := a.postBuild(ctx, "/shoal/builds", "application/vnd.shoal.build", io.MultiReader(bytes.NewReader(first), body))
 	if err != nil {
-		return "", causeOr(ctx, err)
+		return result, causeOr(ctx, err)
 	}
 	defer answer.Close()
 	wanted, sent, done := make(chan []int, 1), make(chan int64, 1), make(chan struct{})
@@ -209,14 +209,14 @@ func (a *buildAttempt) upload(ctx context.Context, to io.Writer, wanted <-chan [
 }
 
 // follow prints the frames of a build until its result.
-func (a *buildAttempt) follow(next func() (api.FrameKind, []byte, error), wanted chan<- []int, sent <-chan int64) (id string, err error) {
+func (a *buildAttempt) follow(next func() (api.FrameKind, []byte, error), wanted chan<- []int, sent <-chan int64) (result api.BuildResult, err error) {
 	var list []int
 	var total int64
 	var told time.Time // zero until the upload begins
 	for {
 		kind, payload, err := next()
 		if err != nil {
-			return "", err
+			return result, err
 		}
 		switch kind {
 		case api.FrameNode:
@@ -238,7 +238,7 @@ func (a *buildAttempt) follow(next func() (api.FrameKind, []byte, error), wanted
 			return resultOf(payload)
 		}
 		if err != nil {
-			return "", err
+			return result, err
 		}
 		select {
 		case bytes := <-sent:
@@ -251,17 +251,16 @@ func (a *buildAttempt) follow(next func() (api.FrameKind, []byte, error), wanted
 	}
 }
 
-func resultOf(payload []byte) (id string, err error) {
-	var r api.BuildResult
-	switch err := json.Unmarshal(payload, &r); {
+func resultOf(payload []byte) (result api.BuildResult, err error) {
+	switch err := json.Unmarshal(payload, &result); {
 	case err != nil:
-		return "", err
-	case r.Retry:
-		return "", transient{errors.New(r.Error)}
-	case r.Error != "":
-		return "", errors.New(r.Error)
+		return result, err
+	case result.Retry:
+		return result, transient{errors.New(result.Error)}
+	case result.Error != "":
+		return result, errors.New(result.Error)
 	}
-	return r.ID, nil
+	return result, nil
 }
 
 // tail keeps the end of what is written to it.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"io/fs"
@@ -95,7 +96,10 @@ type BuildOptions struct {
 type BuildRequest struct {
 	BuildSubject
 	BuildOptions
-	Tag      string // twelve hexadecimal digits
+	Tag string // twelve hexadecimal digits; see NewBuildTag
+	// NewTag asks the leader to choose the tag. Clients set it for a service's first platform, and send the tag of the
+	// result for the others. Leaders of earlier releases ignore it, and use Tag.
+	NewTag   bool `json:",omitempty"`
 	Platform string
 	// Context names the files among those of the stack: a node keeps the last ones of each name.
 	Context string
@@ -107,6 +111,13 @@ type BuildRequest struct {
 	Logins map[string]string `json:",omitempty"`
 	// Limit is set by the leader, from the caller's rights; nil for no limit.
 	Limit *BuildLimit `json:",omitempty"`
+}
+
+// NewBuildTag returns a random tag for a build.
+func NewBuildTag() string {
+	tag := make([]byte, 6)
+	rand.Read(tag)
+	return hex.EncodeToString(tag)
 }
 
 // Image returns the name of the image.
@@ -124,7 +135,9 @@ type BuildFile struct {
 
 // BuildResult is how a build ended.
 type BuildResult struct {
-	ID    string `json:",omitempty"` // of the image
+	ID string `json:",omitempty"` // of the image
+	// Tag is the image's. The leader sets it, unless it is of an earlier release.
+	Tag   string `json:",omitempty"`
 	Error string `json:",omitempty"`
 	// Retry is set if the error is not the build's: another attempt may succeed.
 	Retry bool `json:",omitempty"`

@@ -102,6 +102,9 @@ func latest(found []NodeImage) (ids []string) {
 // tasks, and is no reason to replace them.
 func (r *Revision) NextImages(found []NodeImage) (next ImageSet, rebuilt bool) {
 	known := r.Images.IDs
+	if c := r.Spec.TaskTemplate.ContainerSpec; c != nil && IsBuilt(c.Image) && len(known) > 0 {
+		return r.Images, false // the name of a build never moves, whatever a node has under it by now
+	}
 	knows := func(id string) bool { return slices.Contains(known, id) }
 	var built, pulled []NodeImage
 	platforms := map[string]bool{} // platforms of the images that were built

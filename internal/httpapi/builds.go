@@ -31,7 +31,7 @@ func (s *server) buildImage(w http.ResponseWriter, r *request) error {
 	}
 	defer context.AfterFunc(ctx, func() { _ = node.Close() })() // interrupts a blocked read
 	if s.journal != nil {
-		e := callerOf(ctx).Entry("build", "image", build.Image())
+		e := callerOf(ctx).Entry("build", "image", node.Image)
 		e.Stack, e.Changes = build.Stack, []string{"for " + build.Service + " on node " + name}
 		s.journal.Add(e)
 	}

@@ -4,7 +4,6 @@ package buildapi
 
 import (
 	"context"
-	"io"
 	"slices"
 	"strings"
 
@@ -88,15 +87,15 @@ func held(v *store.View, found []api.NodeImage, platforms []string) bool {
 
 // Start checks a request, and starts its build. It returns the name of the node, and the stream with all
 // frames after the request.
-func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node string, stream io.ReadWriteCloser, err error) {
+func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node string, stream *Stream, err error) {
 	if err := validate(c, r.BuildSubject); err != nil {
 		return "", nil, err
 	}
 	if err := Allowed(r.BuildSubject)(c); err != nil {
 		return "", nil, err
 	}
-	if len(r.Tag) != 12 || strings.Trim(r.Tag, "0123456789abcdef") != "" {
-		return "", nil, control.Invalid("tag %q: must be twelve hexadecimal digits", r.Tag)
+	if err := setTag(c, &r); err != nil {
+		return "", nil, err
 	}
 	v := c.View()
 	if err := admission.AdmitBuild(v, r.Stack, r.Image()); err != nil {
@@ -109,17 +108,18 @@ func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node st
 	r.Limit = limitOf(c, v, &r, nodeID)
 	node = control.NodeName(v, nodeID)
 	r.Logins = withClusterLogins(v, r.Logins)
-	if stream, err = c.Builders.Build(ctx, nodeID); err == nil {
-		stop := context.AfterFunc(ctx, func() { _ = stream.Close() })
+	conn, err := c.Builders.Build(ctx, nodeID)
+	if err == nil {
+		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 		defer stop()
-		if err = api.WriteFrameJSON(stream, api.FrameOptions, r); err != nil {
-			_ = stream.Close()
+		if err = api.WriteFrameJSON(conn, api.FrameOptions, r); err != nil {
+			_ = conn.Close()
 		}
 	}
 	if err != nil {
 		return "", nil, errdefs.ErrUnavailable.WithMessage("start the build on node " + node + ": " + err.Error())
 	}
-	return node, stream, nil
+	return node, newStream(conn, &r), nil
 }
 
 // withClusterLogins returns the credentials for the registries that a build names: the client's, or else

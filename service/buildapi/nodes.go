@@ -94,6 +94,9 @@ func choose(ctx context.Context, c *control.Control, v *store.View, r *api.Build
 	if nodes = slices.DeleteFunc(nodes, func(n *api.Node) bool { return !runs(n, r.Platform) }); len(nodes) == 0 {
 		return "", control.Invalid("no node for this service has platform %q", r.Platform)
 	}
+	if nodes, err = keepTag(ctx, c, v, r, nodes); err != nil {
+		return "", err
+	}
 	var ids []string
 	for _, n := range nodes {
 		if ready(n) {

@@ -31,6 +31,8 @@ type Job struct {
 type Engine interface {
 	// Build returns the ID of the image. Its error is errdefs.ErrUnavailable if the engine did not answer.
 	Build(ctx context.Context, job Job, progress io.Writer) (id string, err error)
+	// Image returns which image a name refers to, and which of the given IDs exist.
+	Image(ctx context.Context, name string, ids []string) (api.NodeImage, error)
 }
 
 // Config configures a Builder.
@@ -47,6 +49,7 @@ type Builder struct {
 	engine Engine
 	cache  *cache
 	slots  chan struct{}
+	tags   tagOwners
 	log    *zap.Logger
 }
 
@@ -125,6 +128,9 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (id 
 	files, err := b.cache.receive(key, in, out)
 	if err != nil {
 		return "", err
+	}
+	if id, err := b.claimTag(ctx, &request, files); err != nil || id != "" {
+		return id, err
 	}
 	begin := time.Now()
 	id, err = b.engine.Build(ctx, Job{&request, files}, out)

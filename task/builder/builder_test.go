@@ -3,6 +3,7 @@ package builder
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -32,10 +33,12 @@ type rig struct {
 	got   map[string]string // what the engine read, by path
 	// listed is called between listing the files and sending them.
 	listed func()
+	tag    string            // of the next build; "" for a new one
+	images map[string]string // the engine's IDs, by name
 }
 
 func newRig(t *testing.T, files map[string]string) *rig {
-	r := &rig{t: t, dir: t.TempDir(), free: 1 << 40, listed: func() {}}
+	r := &rig{t: t, dir: t.TempDir(), free: 1 << 40, listed: func() {}, images: map[string]string{}}
 	r.Builder = New(Config{Engine: r, Dir: filepath.Join(t.TempDir(), "builds"), Log: zap.NewNop(), Disk: func(string) (api.FileSystem, error) {
 		return api.FileSystem{Free: r.free}, nil
 	}})
@@ -67,12 +70,17 @@ func (r *rig) Build(_ context.Context, job Job, _ io.Writer) (string, error) {
 	for entries := tar.NewReader(&archive); ; {
 		h, err := entries.Next()
 		if err != nil {
-			return "sha256:1", nil
+			r.images[job.Image()] = "sha256:" + api.NewID()
+			return r.images[job.Image()], nil
 		}
 		if text, _ := io.ReadAll(entries); h.Typeflag != tar.TypeDir {
 			r.got[h.Name] = string(text) + h.Linkname
 		}
 	}
+}
+
+func (r *rig) Image(_ context.Context, name string, _ []string) (api.NodeImage, error) {
+	return api.NodeImage{ID: r.images[name]}, nil
 }
 
 // build returns the files that the node asked for, and the result.
@@ -84,7 +92,8 @@ func (r *rig) build(stack string) (asked string, result api.BuildResult) {
 	in, to := io.Pipe()
 	from, out := io.Pipe()
 	go func() { out.CloseWithError(r.Serve(r.t.Context(), in, out)) }()
-	r.must(api.WriteFrameJSON(to, api.FrameOptions, api.BuildRequest{BuildSubject: api.BuildSubject{Stack: stack}, Context: "web"}))
+	request := api.BuildRequest{BuildSubject: api.BuildSubject{Stack: stack}, Context: "web", Tag: cmp.Or(r.tag, api.NewBuildTag())}
+	r.must(api.WriteFrameJSON(to, api.FrameOptions, request))
 	upload := files.NewUpload(to)
 	r.must(upload.List())
 	var wanted []int

@@ -1,0 +1,49 @@
+package buildapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+
+	"shoal/internal/api"
+)
+
+// Stream has the frames of a build that follow its request. It adds what the leader knows to the node's result.
+type Stream struct {
+	io.ReadWriteCloser
+	// Image is the name that the build gets.
+	Image string
+
+	request *api.BuildRequest
+	unread  bytes.Buffer // the rest of the node's last frame
+}
+
+func newStream(node io.ReadWriteCloser, r *api.BuildRequest) *Stream {
+	return &Stream{ReadWriteCloser: node, Image: r.Image(), request: r}
+}
+
+func (s *Stream) Read(p []byte) (int, error) {
+	if s.unread.Len() == 0 {
+		if err := s.readFrame(); err != nil {
+			return 0, err
+		}
+	}
+	return s.unread.Read(p)
+}
+
+func (s *Stream) readFrame() error {
+	kind, payload, err := api.ReadFrame(s.ReadWriteCloser)
+	if err != nil {
+		return err
+	}
+	if kind != api.FrameResult {
+		return api.WriteFrame(&s.unread, kind, payload)
+	}
+	var result api.BuildResult
+	if err := json.Unmarshal(payload, &result); err != nil {
+		return fmt.Errorf("read the result of the build: %w", err)
+	}
+	result.Tag = s.request.Tag
+	return api.WriteFrameJSON(&s.unread, kind, result)
+}

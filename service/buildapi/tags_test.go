@@ -1,0 +1,88 @@
+package buildapi_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+	"shoal/internal/control/controltest"
+	"shoal/service/buildapi"
+	"shoal/service/releases"
+)
+
+func TestLeaderChoosesTheTag(t *testing.T) {
+	w, e := clusterWithEngines(t)
+	r := request("shop")
+	r.NewTag = true
+	image, result := build(t, w.Control, r)
+	if result.Tag == r.Tag || image != "shoal.internal/shop/web:"+result.Tag || e.images[0].name != image {
+		t.Fatalf("the image is %s, the result %+v, and the node has %v", image, result, e.images)
+	}
+	r.Tag, r.NewTag, r.Platform = result.Tag, false, "linux/arm64"
+	if other, _ := build(t, w.Control, r); other != image {
+		t.Errorf("the second platform has the name %s, not %s", other, image)
+	}
+}
+
+// No node has these images, so no node could refuse the builds.
+func TestTagInUseIsRefused(t *testing.T) {
+	w, _ := clusterWithEngines(t)
+	r := request("shop")
+	refused := func() {
+		t.Helper()
+		_, _, err := buildapi.Start(t.Context(), w.LimitedTo("shop"), r)
+		controltest.WantError(t, err, errdefs.IsConflict, r.Image()+" is used by a service or a release")
+	}
+	id := w.Create(controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image(r.Image()))).ID
+	refused()
+	w.Change(id, controltest.Image("nginx"))
+	refused()
+
+	r.Tag = api.NewBuildTag()
+	state := &releases.State{Services: []releases.Service{{Spec: controltest.Spec("shop_web", controltest.Image(r.Image()))}}}
+	release, chunks, err := releases.New("shop", api.Release{Number: 1}, state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, chunk := range chunks {
+		w.Put(chunk)
+	}
+	w.Put(release.File)
+	refused()
+}
+
+func TestTagOnAnotherNode(t *testing.T) {
+	w, e := clusterWithEngines(t)
+	r := request("shop")
+	e.images = []engineImage{{node: "manager", name: r.Image(), id: "first"}}
+	e.uses["a"] = time.Unix(1, 0)
+	if node, _, err := buildapi.Start(t.Context(), w.Control, r); node != "manager" {
+		t.Errorf("node %q got the request, not the node with the tag: %v", node, err)
+	}
+	_, _, err := buildapi.Start(t.Context(), w.Control, request("shop", "node.role==worker"))
+	controltest.WantError(t, err, errdefs.IsConflict, "already exists on node manager")
+}
+
+// A node of an earlier release moves a tag if a leader of an earlier release asks it to.
+func TestServiceKeepsItsBuildIfTheTagMoves(t *testing.T) {
+	w, e := clusterWithEngines(t)
+	image, result := build(t, w.Control, request("shop"))
+	id := w.Create(controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image(image))).ID
+	w.Images = movedTag{e}
+	s := w.Change(id, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
+	if r, _ := w.View().Revisions.Get(s.Revision); !slices.Equal(r.Images.IDs, []string{result.ID}) {
+		t.Errorf("the service runs %v", r.Images.IDs)
+	}
+}
+
+// movedTag has another image under each name, beside the images that were asked for.
+type movedTag struct{ *engines }
+
+func (movedTag) NodeImages(_ context.Context, _ string, ids []string) []api.NodeImage {
+	return []api.NodeImage{{NodeID: "a", ID: "other", Held: ids, Platform: "linux/amd64"}}
+}
