@@ -72,6 +72,19 @@ func (s ImageSet) Covers(o ImageSet) bool {
 	return s.Since.Equal(o.Since) && !slices.ContainsFunc(o.IDs, func(id string) bool { return !slices.Contains(s.IDs, id) })
 }
 
+// AddsNothingTo reports whether tasks can run no image under s that they could not run under was, for the same name.
+// If both come from a registry, their IDs do not matter: each task pulls the tag when it starts.
+func (s ImageSet) AddsNothingTo(was ImageSet) bool {
+	rebuilt := s.Since.After(was.Since)
+	if !s.Built && !was.Built && !rebuilt {
+		return true
+	}
+	if was.Built && !s.Built {
+		return false
+	}
+	return !slices.ContainsFunc(s.IDs, func(id string) bool { return !slices.Contains(was.IDs, id) })
+}
+
 // FirstImages returns the set for a revision whose image name is new. If nodes have
 // different images for one platform, the one that got the name last counts.
 func FirstImages(found []NodeImage) ImageSet {

@@ -127,7 +127,7 @@ func (c *Control) onlyNewData(v *store.View, was, is api.Object) bool {
 	// These follow from every update.
 	next.Meta, next.Revision, next.UpdateStatus, next.JobStatus, next.Unchanged = b.Meta, b.Revision, b.UpdateStatus, b.JobStatus, b.Unchanged
 	next.Previous, next.PreviousRevision, next.PreviousRequester = b.Previous, b.PreviousRevision, b.PreviousRequester
-	return specs.Same(next, b)
+	return specs.Same(next, b) && sameImages(v, a, b)
 }
 
 // authorizeSpec returns an error if a service reaches beyond its containers and its stack in a way
@@ -144,12 +144,17 @@ func (c *Control) authorizeSpec(v *store.View, old, s *api.Service) error {
 // nobody more rights.
 func (c *Control) authorizeReach(v *store.View, old, s *api.Service) error {
 	var had []api.Privilege
-	if old != nil && sameTasks(&old.Spec, &s.Spec) {
+	sameSpec := old != nil && sameTasks(&old.Spec, &s.Spec)
+	rebuilt := sameSpec && !sameImages(v, old, s)
+	if sameSpec && !rebuilt {
 		had = c.reach(v, old)
 	}
 	for _, p := range c.reach(v, s) {
 		if slices.Contains(had, p) {
 			continue
+		}
+		if rebuilt { // the spec does not show what has changed
+			p.Field += fmt.Sprintf(" and another build of image %s", specs.ImageOf(&s.Spec))
 		}
 		if err := c.mayRunWith(v, s, p); err != nil {
 			return err
@@ -173,6 +178,26 @@ func sameTasks(a, b *swarm.ServiceSpec) bool {
 		return false
 	}
 	return !mountsByPlaceholder(a) || maps.Equal(api.SetStopped(a.Labels, false), api.SetStopped(b.Labels, false))
+}
+
+// sameImages reports whether the image name of a service, which has not changed, still means the same images. The spec
+// does not say that: its revision has the IDs that the nodes had under the name.
+func sameImages(v *store.View, old, s *api.Service) bool {
+	if old.Revision == s.Revision {
+		return true
+	}
+	var was, is api.ImageSet
+	if r, ok := v.Revisions.Get(old.Revision); ok {
+		was = r.Images
+	}
+	if r, ok := v.Revisions.Get(s.Revision); ok {
+		is = r.Images
+	}
+	if len(was.IDs) == 0 {
+		// The tasks already run whatever has the name, and only a build in the cluster lets a caller choose that.
+		return len(is.IDs) == 0 || !api.IsBuilt(specs.ImageOf(&s.Spec))
+	}
+	return is.AddsNothingTo(was)
 }
 
 // mountsByPlaceholder reports whether labels may say what the tasks mount.
