@@ -7,7 +7,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -178,7 +177,5 @@ func (c *Context) Largest() string {
 
 // Inputs returns a hash of all that an image is built from.
 func (c *Context) Inputs(o api.BuildOptions, platforms []string) string {
-	sum := sha256.New()
-	_ = json.NewEncoder(sum).Encode([]any{o, platforms, c.Files}) // texts and numbers always encode
-	return hex.EncodeToString(sum.Sum(nil)[:16])
+	return api.BuildInputs(o, platforms, c.Files)
 }

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -27,6 +28,10 @@ func (d Difference) Replaces() bool { return d.tasks == api.Replaced }
 func (d Difference) Moves() bool { return d.tasks == api.Moved }
 
 func (d Difference) String() string {
+	if d.Field == "Labels."+api.BuildInputsLabel { // the receipts after the hash are long, and tell a reader nothing
+		d.Old, _, _ = strings.Cut(d.Old, " ")
+		d.New, _, _ = strings.Cut(d.New, " ")
+	}
 	switch {
 	case d.Old == "":
 		return fmt.Sprintf("+ %s: %s", d.Field, d.New)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -52,38 +51,44 @@ type imageBuild struct {
 	had *swarm.ServiceSpec
 }
 
-// current reports whether the service's present image was built from the same inputs, and still exists.
+// current reports whether the service's present image was built from the same inputs, and still exists. The leader's
+// word counts, and not the service's label, which everybody who may update the service can write.
 func (b *imageBuild) current() bool {
-	return b.sameInputs() && b.plan.Held && !b.NoCache && !b.Pull
-}
-
-func (b *imageBuild) sameInputs() bool {
-	return b.had != nil && strings.HasPrefix(b.had.Labels[api.BuildInputsLabel], b.inputs)
+	return b.had != nil && b.plan.Inputs == b.inputs && b.plan.Held && !b.NoCache && !b.Pull
 }
 
 // use puts an image into the spec.
-func (b *imageBuild) use(image string) {
+func (b *imageBuild) use(image, inputs string, receipts []api.BuildReceipt) {
 	var platforms []swarm.Platform
 	for _, platform := range b.plan.Platforms {
 		system, arch := api.SplitPlatform(platform)
 		platforms = append(platforms, swarm.Platform{OS: system, Architecture: arch})
 	}
-	setBuilt(b.spec, image, b.inputs, platforms)
+	_, tag := api.SplitImage(image)
+	setBuilt(b.spec, image, api.BuildRecord{Inputs: inputs, Tag: tag, Receipts: receipts}.String(), platforms)
 }
 
 // setBuilt sets all that a build decides of a spec.
-func setBuilt(spec *swarm.ServiceSpec, image, inputs string, platforms []swarm.Platform) {
+func setBuilt(spec *swarm.ServiceSpec, image, record string, platforms []swarm.Platform) {
 	spec.TaskTemplate.ContainerSpec.Image, spec.TaskTemplate.Placement.Platforms = image, platforms
-	spec.Labels[compose.LabelImage], spec.Labels[api.BuildInputsLabel] = image, inputs
+	spec.Labels[compose.LabelImage], spec.Labels[api.BuildInputsLabel] = image, record
 }
 
 // keep leaves the service its present image.
-func (b *imageBuild) keep() {
-	if b.sameInputs() {
-		b.inputs = b.had.Labels[api.BuildInputsLabel]
+func (b *imageBuild) keep(receipts []api.BuildReceipt) {
+	inputs := b.inputs
+	if record := api.BuildRecordOf(b.had.Labels); record.Hash() == inputs {
+		inputs = record.Inputs // with the mark of a build without the cache
 	}
-	b.use(b.had.Labels[compose.LabelImage])
+	b.use(b.had.Labels[compose.LabelImage], inputs, receipts)
 	keepImage(b.spec, *b.had)
+}
+
+// runsPlannedBuild reports whether a spec has the image that a deployment built for it, and that the plan describes.
+// The service may have changed between the requests for the two.
+func runsPlannedBuild(spec *swarm.ServiceSpec, plan api.BuildPlan) bool {
+	c := spec.TaskTemplate.ContainerSpec
+	return c != nil && api.IsBuilt(c.Image) && c.Image == spec.Labels[compose.LabelImage] && (plan.Image == "" || plan.Image == c.Image)
 }
 
 // build builds the images of services that have a build section, and puts them into their specs.
@@ -94,7 +99,7 @@ func (d *deployment) build(ctx context.Context, in command.Input) error {
 	}
 	for _, b := range builds {
 		if b.current() {
-			b.keep()
+			b.keep(b.plan.Receipts)
 			fmt.Fprintf(d.Out, "Building service %s: nothing has changed\n", b.spec.Name)
 		} else if err := d.buildImage(ctx, b, in.Bool("quiet")); err != nil {
 			return fmt.Errorf("failed to build service %s: %w", b.spec.Name, err)
@@ -109,10 +114,10 @@ func (d *deployment) planBuilds(ctx context.Context, in command.Input) (map[stri
 	notes := map[string]string{}
 	for _, b := range builds {
 		if b.current() {
-			b.keep()
+			b.keep(b.plan.Receipts)
 			continue
 		}
-		b.use(api.BuildRepository(d.stack.Name, b.spec.Name) + ":to-be-built")
+		b.use(api.BuildRepository(d.stack.Name, b.spec.Name)+":to-be-built", b.inputs, nil)
 		notes[b.spec.Name] = fmt.Sprintf("is built from %s (%s) for %s", b.Context, units.BytesSize(float64(b.files.Bytes)), strings.Join(b.plan.Platforms, ", "))
 		if b.had != nil {
 			notes[b.spec.Name] += "; if that gives the same image, tasks stay"
@@ -147,7 +152,7 @@ func (d *deployment) builds(ctx context.Context, in command.Input) ([]*imageBuil
 			d.Warn([]string{fmt.Sprintf("%s is not built for %s: no node could run that", b.spec.Name, strings.Join(b.plan.Skipped, ", "))})
 		}
 		for _, s := range services {
-			if c := s.Spec.TaskTemplate.ContainerSpec; s.Spec.Name == b.spec.Name && c != nil && api.IsBuilt(c.Image) && c.Image == s.Spec.Labels[compose.LabelImage] {
+			if s.Spec.Name == b.spec.Name && runsPlannedBuild(&s.Spec, b.plan) {
 				b.had = &s.Spec
 			}
 		}
@@ -228,28 +233,36 @@ func readBuildInput(path string) ([]byte, error) {
 func (d *deployment) buildImage(ctx context.Context, b *imageBuild, quiet bool) (err error) {
 	r := api.BuildRequest{
 		BuildSubject: b.subject, BuildOptions: b.BuildOptions, Tag: api.NewBuildTag(), NewTag: true, Context: b.filesName,
-		NoCache: b.NoCache, Pull: b.Pull, Secrets: b.Secrets,
+		Platforms: b.Platforms, NoCache: b.NoCache, Pull: b.Pull, Secrets: b.Secrets,
 	}
 	if r.Logins, err = d.buildLogins(ctx, b); err != nil {
 		return err
 	}
-	same := b.had != nil
+	var ids []string
+	var receipts []api.BuildReceipt
 	for _, r.Platform = range b.plan.Platforms {
 		result, err := d.runBuild(ctx, r, b.files, quiet)
 		if err != nil {
 			return err
 		}
 		r.Tag, r.NewTag = cmp.Or(result.Tag, r.Tag), false // all platforms share one name
-		same = same && slices.Contains(b.plan.IDs, result.ID)
+		ids = append(ids, result.ID)
+		if result.Receipt.ID != "" {
+			receipts = append(receipts, result.Receipt)
+		}
 	}
-	if same { // no file changed that the image has
-		b.keep()
+	if len(receipts) < len(ids) { // a leader of an earlier release gives none
+		receipts = nil
+	}
+	if b.had != nil && b.plan.SameImages(ids) { // no file changed that the image has
+		b.keep(receipts)
 		return nil
 	}
+	inputs := b.inputs
 	if b.NoCache || b.Pull {
-		b.inputs += "+" + r.Tag
+		inputs += "+" + r.Tag
 	}
-	b.use(r.Image())
+	b.use(r.Image(), inputs, receipts)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"io/fs"
+	"slices"
 	"strings"
 	"time"
 )
@@ -12,10 +13,6 @@ import (
 // BuildRegistry is the host in the names of images that nodes build. No registry has this name, so a
 // build never takes a name that others use, and a lost image is not replaced by a stranger's.
 const BuildRegistry = "shoal.internal"
-
-// BuildInputsLabel is a service's label with a hash of all that its image was built from. After a build without
-// the cache, which may have downloaded something new, "+" and its tag follow.
-const BuildInputsLabel = "com.shoal.build.inputs"
 
 // Limits of builds.
 const (
@@ -76,9 +73,20 @@ type BuildPlan struct {
 	Platforms []string
 	// Skipped are requested platforms that no node has.
 	Skipped []string `json:",omitempty"`
-	// IDs are those of the service's present images, and Held is set if nodes have one for each platform.
-	IDs  []string `json:",omitempty"`
-	Held bool     `json:",omitempty"`
+	// Image is the name of the service's present build, and IDs are its images. Leaders of earlier releases send no name.
+	Image string   `json:",omitempty"`
+	IDs   []string `json:",omitempty"`
+	// Held is set if nodes have one of these images for each platform, and the hash in BuildInputsLabel can be trusted.
+	Held bool `json:",omitempty"`
+	// Inputs is the hash that Receipts prove for all of these images; "" if the service has no such proof.
+	Inputs   string         `json:",omitempty"`
+	Receipts []BuildReceipt `json:",omitempty"`
+}
+
+// SameImages reports whether a build gave exactly the service's present images. If the service has one more, nothing
+// is known of that image.
+func (p *BuildPlan) SameImages(ids []string) bool {
+	return len(ids) > 0 && slices.Equal(slices.Compact(slices.Sorted(slices.Values(ids))), slices.Sorted(slices.Values(p.IDs)))
 }
 
 // BuildOptions are all that an image depends on, beside the files of its context.
@@ -101,6 +109,8 @@ type BuildRequest struct {
 	// result for the others. Leaders of earlier releases ignore it, and use Tag.
 	NewTag   bool `json:",omitempty"`
 	Platform string
+	// Platforms are those of the BuildQuestion. They only count for BuildInputs.
+	Platforms []string `json:",omitempty"`
 	// Context names the files among those of the stack: a node keeps the last ones of each name.
 	Context string
 	NoCache bool              `json:",omitempty"`
@@ -137,8 +147,12 @@ type BuildFile struct {
 type BuildResult struct {
 	ID string `json:",omitempty"` // of the image
 	// Tag is the image's. The leader sets it, unless it is of an earlier release.
-	Tag   string `json:",omitempty"`
-	Error string `json:",omitempty"`
+	Tag string `json:",omitempty"`
+	// Inputs is the BuildInputs of what the node received. Nodes of earlier releases do not set it.
+	Inputs string `json:",omitempty"`
+	// Receipt is set by the leader, like Tag.
+	Receipt BuildReceipt `json:",omitzero"`
+	Error   string       `json:",omitempty"`
 	// Retry is set if the error is not the build's: another attempt may succeed.
 	Retry bool `json:",omitempty"`
 }

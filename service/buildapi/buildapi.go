@@ -66,13 +66,30 @@ func Plan(ctx context.Context, c *control.Control, q api.BuildQuestion) (plan ap
 	if plan.Platforms, plan.Skipped, err = platforms(nodes, q.Platforms); err != nil {
 		return plan, err
 	}
-	if s := existing(v, q.BuildSubject); s != nil && api.IsBuilt(specs.ImageOf(&s.Spec)) {
-		if r, ok := v.Revisions.Get(s.Revision); ok && c.Images != nil {
-			plan.IDs = r.Images.IDs
-			plan.Held = held(v, c.Images.NodeImages(ctx, specs.ImageOf(&s.Spec), plan.IDs), plan.Platforms)
-		}
+	if s := existing(v, q.BuildSubject); s != nil {
+		describeImage(ctx, c, v, q.BuildSubject, s, &plan)
 	}
 	return plan, nil
+}
+
+// describeImage adds what is known of a service's present build to a plan.
+func describeImage(ctx context.Context, c *control.Control, v *store.View, subject api.BuildSubject, s *api.Service, plan *api.BuildPlan) {
+	image := specs.ImageOf(&s.Spec)
+	r, ok := v.Revisions.Get(s.Revision)
+	// With a digest, the engine decides which image runs, and not the revision.
+	if !ok || c.Images == nil || !api.IsBuilt(image) || strings.Contains(image, "@") {
+		return
+	}
+	plan.Image, plan.IDs = image, r.Images.IDs
+	record := api.BuildRecordOf(s.Spec.Labels)
+	proven := signerOf(v, subject).proves(record, plan.IDs, plan.Platforms)
+	if proven {
+		plan.Inputs, plan.Receipts = record.Hash(), record.Receipts
+	}
+	// Clients of earlier releases store no receipts, and trust the label if Held is set. That is safe only if everybody
+	// who can write the label has all rights.
+	onlyAdministrators := v.Tokens.Len() == 0 && len(c.Issuers()) == 0
+	plan.Held = (proven || onlyAdministrators) && held(v, c.Images.NodeImages(ctx, image, plan.IDs), plan.Platforms)
 }
 
 // held reports whether a node of each platform has one of the images that were asked for.
@@ -119,7 +136,7 @@ func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node st
 	if err != nil {
 		return "", nil, errdefs.ErrUnavailable.WithMessage("start the build on node " + node + ": " + err.Error())
 	}
-	return node, newStream(conn, &r), nil
+	return node, newStream(conn, &r, signerOf(v, r.BuildSubject)), nil
 }
 
 // withClusterLogins returns the credentials for the registries that a build names: the client's, or else

@@ -18,6 +18,7 @@ import (
 type engines struct {
 	*nodes
 	images []engineImage
+	older  bool // they are of an earlier release, and do not say what they built from
 }
 
 type engineImage struct{ node, name, id, platform string }
@@ -67,6 +68,9 @@ func (b *engineBuild) Write(frame []byte) (int, error) {
 		return 0, err
 	}
 	result := api.BuildResult{ID: r.Dockerfile + "@" + r.Platform}
+	if !b.older {
+		result.Inputs = api.BuildInputs(r.BuildOptions, r.Platforms, nil)
+	}
 	b.images = append(b.images, engineImage{node: b.node, name: r.Image(), id: result.ID, platform: r.Platform})
 	if err := api.WriteFrameJSON(&b.answer, api.FrameStderr, "progress"); err != nil {
 		return 0, err

@@ -16,11 +16,12 @@ type Stream struct {
 	Image string
 
 	request *api.BuildRequest
+	signer  signer
 	unread  bytes.Buffer // the rest of the node's last frame
 }
 
-func newStream(node io.ReadWriteCloser, r *api.BuildRequest) *Stream {
-	return &Stream{ReadWriteCloser: node, Image: r.Image(), request: r}
+func newStream(node io.ReadWriteCloser, r *api.BuildRequest, by signer) *Stream {
+	return &Stream{ReadWriteCloser: node, Image: r.Image(), request: r, signer: by}
 }
 
 func (s *Stream) Read(p []byte) (int, error) {
@@ -45,5 +46,8 @@ func (s *Stream) readFrame() error {
 		return fmt.Errorf("read the result of the build: %w", err)
 	}
 	result.Tag = s.request.Tag
+	if result.Error == "" {
+		result.Receipt = s.signer.receipt(result.Inputs, s.request.Platform, result.ID)
+	}
 	return api.WriteFrameJSON(&s.unread, kind, result)
 }

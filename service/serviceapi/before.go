@@ -156,8 +156,10 @@ func prepared(tx *store.Tx, s, old *api.Service, r *api.Revision, ch *change) bo
 // builtAgain reports whether the tasks of two specs differ only in that their image was built a second time from the
 // same files, as when the node of the first build is lost.
 func builtAgain(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {
-	inputs, image := is.Labels[api.BuildInputsLabel], is.TaskTemplate.ContainerSpec.Image
-	if first := was.TaskTemplate.ContainerSpec.Image; inputs == "" || was.Labels[api.BuildInputsLabel] != inputs || first == image || !api.IsBuilt(first) || !api.IsBuilt(image) {
+	inputs := api.BuildRecordOf(is.Labels).Inputs
+	sameInputs := inputs != "" && api.BuildRecordOf(was.Labels).Inputs == inputs
+	first, image := was.TaskTemplate.ContainerSpec.Image, is.TaskTemplate.ContainerSpec.Image
+	if !sameInputs || first == image || !api.IsBuilt(first) || !api.IsBuilt(image) {
 		return false
 	}
 	was = specs.Copy(was)

@@ -61,7 +61,7 @@ func TestBeforeRunsOnceForTheSameFiles(t *testing.T) {
 		t.Error("a command that runs is started again")
 	}
 	succeed(w, id)
-	if w.Change(id, built("e", "second")).Hold != nil {
+	if w.Change(id, built("e", "second e linux/amd64,e,signature")).Hold != nil {
 		t.Error("a command that has succeeded is started again")
 	}
 	if w.Change(id, built("f", "second+f")).Hold == nil {

@@ -289,6 +289,9 @@ func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change,
 	if err := ch.updateRevision(tx, s); err != nil {
 		return err
 	}
+	if err := checkBuiltImages(&tx.View, s, old); err != nil {
+		return err
+	}
 	starts := false // a run of a job
 	if old != nil {
 		starts = recordUpdate(s, old, ch.Rollback, w.message, now)

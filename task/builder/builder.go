@@ -87,33 +87,32 @@ func (b *Builder) Serve(ctx context.Context, in io.ReadCloser, w io.Writer) erro
 			}
 		}
 	})
-	id, err := b.build(ctx, in, out)
-	result := api.BuildResult{ID: id}
+	result, err := b.build(ctx, in, out)
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		result.Error = context.Cause(ctx).Error()
+		result = api.BuildResult{Error: context.Cause(ctx).Error()}
 	case err != nil:
-		result.Error, result.Retry = err.Error(), errdefs.IsUnavailable(err) || ctx.Err() != nil
+		result = api.BuildResult{Error: err.Error(), Retry: errdefs.IsUnavailable(err) || ctx.Err() != nil}
 	}
 	cancel()
 	pulse.Wait()
 	return out.json(api.FrameResult, result)
 }
 
-func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (id string, err error) {
+func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (result api.BuildResult, err error) {
 	in = impatient{in}
 	var request api.BuildRequest
 	_, raw, err := api.ReadFrame(in)
 	if err != nil {
-		return "", interrupted(err)
+		return result, interrupted(err)
 	}
 	if err := json.Unmarshal(raw, &request); err != nil {
-		return "", fmt.Errorf("read the request: %w", err)
+		return result, fmt.Errorf("read the request: %w", err)
 	}
 	key := cacheKey(request.Stack, request.Context)
 	release, err := b.cache.hold(ctx, key, func() { fmt.Fprintln(out, "Waiting for another build from these files") })
 	if err != nil {
-		return "", err
+		return result, err
 	}
 	defer release()
 	if len(b.slots) == atOnce {
@@ -123,22 +122,24 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (id 
 	case b.slots <- struct{}{}:
 		defer func() { <-b.slots }()
 	case <-ctx.Done():
-		return "", ctx.Err()
+		return result, ctx.Err()
 	}
 	files, err := b.cache.receive(key, in, out)
 	if err != nil {
-		return "", err
+		return result, err
 	}
-	if id, err := b.claimTag(ctx, &request, files); err != nil || id != "" {
-		return id, err
+	result.Inputs = api.BuildInputs(request.BuildOptions, request.Platforms, files.list)
+	result.ID, err = b.claimTag(ctx, &request, files)
+	if err != nil || result.ID != "" {
+		return result, err
 	}
 	begin := time.Now()
-	id, err = b.engine.Build(ctx, Job{&request, files}, out)
+	result.ID, err = b.engine.Build(ctx, Job{&request, files}, out)
 	if files.damaged.Load() {
-		return "", errdefs.ErrUnavailable.WithMessage("a file of the context was damaged on the node's disk")
+		return result, errdefs.ErrUnavailable.WithMessage("a file of the context was damaged on the node's disk")
 	}
 	b.log.Info("build ended", zap.String("image", request.Image()), zap.Bool("failed", err != nil), zap.Duration("took", time.Since(begin)))
-	return id, err
+	return result, err
 }
 
 // interrupted returns the error for input that ended too early.

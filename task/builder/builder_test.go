@@ -32,9 +32,10 @@ type rig struct {
 	files *Files
 	got   map[string]string // what the engine read, by path
 	// listed is called between listing the files and sending them.
-	listed func()
-	tag    string            // of the next build; "" for a new one
-	images map[string]string // the engine's IDs, by name
+	listed  func()
+	tag     string            // of the next build; "" for a new one
+	images  map[string]string // the engine's IDs, by name
+	options api.BuildOptions
 }
 
 func newRig(t *testing.T, files map[string]string) *rig {
@@ -92,7 +93,7 @@ func (r *rig) build(stack string) (asked string, result api.BuildResult) {
 	in, to := io.Pipe()
 	from, out := io.Pipe()
 	go func() { out.CloseWithError(r.Serve(r.t.Context(), in, out)) }()
-	request := api.BuildRequest{BuildSubject: api.BuildSubject{Stack: stack}, Context: "web", Tag: cmp.Or(r.tag, api.NewBuildTag())}
+	request := api.BuildRequest{BuildSubject: api.BuildSubject{Stack: stack}, BuildOptions: r.options, Context: "web", Tag: cmp.Or(r.tag, api.NewBuildTag())}
 	r.must(api.WriteFrameJSON(to, api.FrameOptions, request))
 	upload := files.NewUpload(to)
 	r.must(upload.List())
@@ -261,5 +262,21 @@ func TestWalkServesFilters(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %v, want %s", follow, got, want)
 		}
+	}
+}
+
+func TestNodeHashesWhatItReceived(t *testing.T) {
+	r := newRig(t, nil)
+	r.options = api.BuildOptions{Dockerfile: "# Latin-1: \xe4\nFROM scratch", Args: map[string]string{}}
+	seen := map[string]bool{}
+	for _, content := range []string{"one", "two", ""} { // the first context is empty
+		files, err := buildcontext.Read(t.Context(), r.dir, "")
+		r.must(err)
+		want := files.Inputs(r.options, []string{})
+		if _, result := r.build("shop"); result.Inputs != want || seen[want] {
+			t.Errorf("the client has %s, the node %+v, and earlier builds %v", want, result, seen)
+		}
+		seen[want] = true
+		r.write("a", content)
 	}
 }
