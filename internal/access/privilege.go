@@ -20,6 +20,7 @@ const (
 	useConfig  = "config"
 	useNetwork = "network"
 	useSubnet  = "subnet"
+	useImage   = "image"
 )
 
 // privileges returns the names of all privileges, and what their values are.
@@ -28,6 +29,7 @@ func privileges() map[string]string {
 		api.PrivilegeBind: "/PATH", api.PrivilegeHostNetwork: "", api.PrivilegeCapability: "NAME", api.PrivilegeUnconfined: "", api.PrivilegeAll: "",
 		api.PrivilegeDevice: "", api.PrivilegeVolumeOptions: "", api.PrivilegeLogDriver: "NAME", api.PrivilegeRuntime: "NAME",
 		useSecret: "NAME", useConfig: "NAME", useNetwork: "NAME", api.UseVolume: "NAME", api.UseAuthServer: "NAME", useSubnet: "SUBNET",
+		useImage: "NAME",
 	}
 }
 
@@ -83,6 +85,11 @@ func UseNetwork(name string) api.Privilege { return use(useNetwork, name, "netwo
 
 // UseVolume is like UseSecret.
 func UseVolume(name string) api.Privilege { return use(api.UseVolume, name, "volume "+name) }
+
+// UseImage is the privilege to run or mount the images that another stack has built. name has no tag.
+func UseImage(name string) api.Privilege {
+	return use(useImage, name, "image "+name+" of another stack")
+}
 
 // UseAuthServer is the privilege to have a service of another stack asked about each HTTP request.
 func UseAuthServer(name string) api.Privilege {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -32,17 +33,20 @@ func IsBuilt(image string) bool { return strings.HasPrefix(image, BuildRegistry+
 
 // BuildRepository returns the name, without a tag, of the images of a service. No two stacks share one.
 func BuildRepository(stack, service string) string {
-	return BuildPrefix(stack) + pathComponent(strings.TrimPrefix(service, stack+"_"))
+	return BuildDirectory(stack) + "/" + pathComponent(strings.TrimPrefix(service, stack+"_"))
 }
 
-// BuildPrefix returns what the names of a stack's built images have before the name of their service.
-func BuildPrefix(stack string) string {
+// BuiltFor reports whether a repository is one that BuildRepository returns for a stack.
+func BuiltFor(repository, stack string) bool { return path.Dir(repository) == BuildDirectory(stack) }
+
+// BuildDirectory returns what the names of a stack's built images have before the name of their service.
+func BuildDirectory(stack string) string {
 	dir := pathComponent(stack)
 	if dir != stack { // Shop is not shop
 		sum := sha256.Sum256([]byte(stack))
 		dir += "/" + hex.EncodeToString(sum[:8])
 	}
-	return BuildRegistry + "/" + dir + "/"
+	return BuildRegistry + "/" + dir
 }
 
 // pathComponent returns a name as image references allow it.

@@ -275,6 +275,7 @@ func (c *Control) foreign(v *store.View, s *api.Service) (out []api.Privilege) {
 	}
 	if !c.rights.Everywhere(access.Update, access.Services) {
 		stack := service.StackOf(v, s.Spec.Labels)
+		out = append(out, c.foreignImages(v, stack, &s.Spec)...)
 		for _, m := range access.Volumes(&s.Spec) {
 			// What stack deploy writes of a stack's own volume is checked on the node: its data may
 			// belong to another stack, of which nothing else is left.

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -78,8 +79,7 @@ func (s Subject) imageMatches(patterns []string) bool {
 	if matchAny(patterns, name) {
 		return true
 	}
-	service, built := strings.CutPrefix(name, api.BuildPrefix(s.Stack.Name))
-	return built && s.Stack.IsPreview() && matchAny(patterns, api.BuildPrefix(s.Stack.PreviewOf)+service)
+	return s.Stack.IsPreview() && api.BuiltFor(name, s.Stack.Name) && matchAny(patterns, api.BuildDirectory(s.Stack.PreviewOf)+"/"+path.Base(name))
 }
 
 // NeedsFacts reports whether a policy's rules are about more than the image's name.
