@@ -53,7 +53,7 @@ func TestPreviewAgrees(t *testing.T) {
 					got = err.Error()
 				}
 				if withoutIDs(got) != withoutIDs(previews[i].Refused) {
-					t.Fatalf("seed %d, step %d, request %d of %d by %v:\n%+v\npreview: %s\nrequest: %s", seed, step, i+1, len(wishes), c.Grant().Who, wish, previews[i].Refused, got)
+					t.Fatalf("seed %d, step %d, request %d of %d by %v:\n%+v\npreview: %s\nrequest: %s", seed, step, i+1, len(wishes), c.CallerName(), wish, previews[i].Refused, got)
 				}
 				if got != "" {
 					reasons[strings.Join(strings.FieldsFunc(got, func(r rune) bool { return r < 'a' || r > 'z' }), " ")] = true
