@@ -1,10 +1,8 @@
 package rpc
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"net/http/httptrace"
 	"sync"
@@ -39,24 +37,38 @@ func NewAnyManager(c *Client, answers func(*http.Response) bool) *AnyManager {
 // errTooOld is why a manager is passed over.
 var errTooOld = errors.New("a manager runs an older version of shoal: upgrade it")
 
-// RoundTrip implements http.RoundTripper. The request's host does not matter. Its body is read first, to
-// be sent again if need be; one that changes something is sent again only if no manager can have got it.
-func (a *AnyManager) RoundTrip(r *http.Request) (resp *http.Response, err error) {
-	var body []byte
-	if r.Body != nil {
-		body, err = io.ReadAll(r.Body)
-		if err = errors.Join(err, r.Body.Close()); err != nil {
-			return nil, err
-		}
+// RoundTrip implements http.RoundTripper. The request's host does not matter. A request that changes something
+// is sent to another manager only if no manager can have got it.
+func (a *AnyManager) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, err := newResendable(r.Body)
+	if err != nil {
+		return nil, err
 	}
+	resp, err := a.send(r, body)
+	switch {
+	case err != nil:
+		body.discard()
+		return nil, err
+	case resp.StatusCode == http.StatusSwitchingProtocols: // the body is the connection, and must stay writable
+		body.discard()
+	default:
+		resp.Body = discardOnClose{resp.Body, body}
+	}
+	return resp, nil
+}
+
+func (a *AnyManager) send(r *http.Request, body *resendable) (resp *http.Response, err error) {
+	spent := false // a part of the body is gone
 	var sent atomic.Bool
 	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
 	try := func(to *toOne) error {
-		q := r.Clone(ctx)
-		q.URL.Host, q.Body = to.addr, io.NopCloser(bytes.NewReader(body))
-		if len(body) == 0 {
-			q.Body = http.NoBody
+		content, ok := body.next()
+		if !ok {
+			spent = true
+			return err // of the previous attempt
 		}
+		q := r.Clone(ctx)
+		q.URL.Host, q.Body = to.addr, content
 		send := to.RoundTrip
 		if q.Header.Get("Upgrade") != "" { // such as a WebSocket, which needs a connection of its own
 			send = to.Upgrade
@@ -68,7 +80,7 @@ func (a *AnyManager) RoundTrip(r *http.Request) (resp *http.Response, err error)
 		}
 		return err
 	}
-	final := func() bool { return sent.Load() && r.Method != http.MethodGet && r.Method != http.MethodHead }
+	final := func() bool { return spent || sent.Load() && r.Method != http.MethodGet && r.Method != http.MethodHead }
 	if to := a.last(); to != nil {
 		if try(to) == nil || final() || r.Context().Err() != nil {
 			return resp, err

@@ -27,6 +27,9 @@ const (
 	// maxHeader bounds the headers of a request, in bytes. The largest are those of
 	// forwarded API requests, which may contain a registry password.
 	maxHeader = 64 << 10
+	// maxFrame bounds the frames of HTTP/2, in bytes. Both ends allocate a buffer of this size: the server for each
+	// connection, also of an unauthenticated peer, and the client for each request with a large body.
+	maxFrame = 64 << 10
 	// headerTime bounds how long a peer may take to send the headers.
 	headerTime = 10 * time.Second
 	// idleTimeout is how long an unused connection of another node stays open.
@@ -103,6 +106,7 @@ func NewServer(by Rules, endpoints []Endpoint, log *zap.Logger) (*http.Server, e
 		ReadHeaderTimeout: headerTime,
 		MaxHeaderBytes:    maxHeader,
 		IdleTimeout:       idleTimeout,
+		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: maxFrame},
 		ErrorLog:          zap.NewStdLog(log.Named("peers")),
 	}, nil
 }

@@ -1,10 +1,12 @@
-// Package connlimit limits the connections that have not authenticated yet.
+// Package connlimit limits the connections and HTTP requests of clients that have not authenticated yet.
 package connlimit
 
 import (
 	"container/list"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -15,6 +17,7 @@ import (
 // locks nobody out.
 type Limiter struct {
 	max, perAddr int
+	fair         bool // see NewFair
 
 	mu     sync.Mutex
 	closed bool
@@ -38,6 +41,14 @@ type Place struct {
 // New returns a Limiter with a limit for all connections, and one per address.
 func New(total, perAddr int) *Limiter {
 	return &Limiter{max: total, perAddr: perAddr, byAddr: map[netip.Addr]int{}}
+}
+
+// NewFair is like New, but a full Limiter drops a connection of an address that has the most. It is for
+// connections that may take long, such as uploads: a few addresses cannot push out those of others.
+func NewFair(total, perAddr int) *Limiter {
+	l := New(total, perAddr)
+	l.fair = true
+	return l
 }
 
 // Add adds a connection until it leaves its place. drop closes the connection; it is
@@ -86,6 +97,16 @@ func (p Place) Keep(kept bool) {
 	p.at.Value.(*conn).kept = kept
 }
 
+// Renew makes the connection the newest, because it has made progress.
+func (p Place) Renew() {
+	if p.at == nil {
+		return
+	}
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	p.of.all.MoveToBack(p.at) // does nothing after Leave
+}
+
 // Youth returns how much time is left until the connection that would make room for
 // another has had a time of its own; 0 if there is room.
 func (l *Limiter) Youth(own time.Duration) time.Duration {
@@ -94,7 +115,7 @@ func (l *Limiter) Youth(own time.Duration) time.Duration {
 	if l.all.Len() < l.max {
 		return 0
 	}
-	return max(0, own-time.Since(l.oldest(netip.Addr{}).Value.(*conn).since))
+	return max(0, own-time.Since(l.oldest(anyAddr).Value.(*conn).since))
 }
 
 // Len returns the number of connections.
@@ -126,25 +147,29 @@ func (l *Limiter) makeRoom(from netip.Addr) (dropped *conn, ok bool) {
 	var oldest *list.Element
 	switch {
 	case l.byAddr[from] >= l.perAddr:
-		if oldest = l.oldest(from); oldest.Value.(*conn).kept {
+		oldest = l.oldest(func(a netip.Addr) bool { return a == from })
+		if oldest.Value.(*conn).kept {
 			return nil, false
 		}
-	case l.all.Len() >= l.max:
-		oldest = l.oldest(netip.Addr{})
-	default:
+	case l.all.Len() < l.max:
 		return nil, true
+	case l.fair:
+		most := slices.Max(slices.Collect(maps.Values(l.byAddr)))
+		oldest = l.oldest(func(a netip.Addr) bool { return l.byAddr[a] == most })
+	default:
+		oldest = l.oldest(anyAddr)
 	}
 	l.remove(oldest)
 	return oldest.Value.(*conn), true
 }
 
-// oldest returns the oldest connection that is not kept, or the oldest if all are; of an
-// address, unless that is zero.
-func (l *Limiter) oldest(from netip.Addr) (kept *list.Element) {
+// oldest returns the oldest connection that is not kept, or the oldest if all are. It
+// considers only the addresses that match.
+func (l *Limiter) oldest(matches func(netip.Addr) bool) (kept *list.Element) {
 	for e := l.all.Front(); e != nil; e = e.Next() {
 		c := e.Value.(*conn)
 		switch {
-		case from.IsValid() && c.from != from:
+		case !matches(c.from):
 		case !c.kept:
 			return e
 		case kept == nil:
@@ -153,6 +178,8 @@ func (l *Limiter) oldest(from netip.Addr) (kept *list.Element) {
 	}
 	return kept
 }
+
+func anyAddr(netip.Addr) bool { return true }
 
 // remove is idempotent.
 func (l *Limiter) remove(place *list.Element) {

@@ -23,9 +23,6 @@ import (
 // asks, and so cannot give anybody rights: see httpapi.Visitors.
 const pathConsole = "/shoal/console"
 
-// maxBrowserBody is more than the console takes: stack files with their configs.
-const maxBrowserBody = 5 << 20
-
 // browsers answers what the node's router gets for the console's address: on a manager itself, elsewhere
 // by asking one. The router outlives memberships.
 type browsers struct {
@@ -80,7 +77,7 @@ func (b *browsers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		unreachable(w, r, nil)
 		return
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, maxBrowserBody)
+	// The body is streamed, so the manager applies its own size limits, and answers as it would to a direct request.
 	(&httputil.ReverseProxy{
 		Transport: managers, FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0), ErrorHandler: unreachable,
 		Rewrite: func(p *httputil.ProxyRequest) {

@@ -14,7 +14,6 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-	"golang.org/x/net/netutil"
 	"golang.org/x/sync/errgroup"
 
 	"shoal/cli/console"
@@ -140,7 +139,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 
 	if scrapes != nil {
-		g.Go(func() error { return httpapi.Serve(ctx, netutil.LimitListener(scrapes, maxScrapers), monitor, log) })
+		g.Go(func() error { return httpapi.ServePublic(ctx, scrapes, monitor, log) })
 	}
 
 	if ctx.Err() == nil {
@@ -153,9 +152,6 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	log.Info("shoal stopped; containers and published ports stay up")
 	return nil
 }
-
-// maxScrapers limits the connections to the metrics, for which clients need no certificate.
-const maxScrapers = 100
 
 func closeIfOpen(l net.Listener) error {
 	if l == nil {

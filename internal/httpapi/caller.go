@@ -68,7 +68,7 @@ func identify(ctx context.Context, conn net.Conn) context.Context {
 		return withCaller(ctx, c)
 	case *tls.Conn:
 		if under, ok := conn.NetConn().(*clientConn); ok {
-			c := caller{welcome: under.place.Leave}
+			c := caller{welcome: under.liftLimits}
 			c.Node = hostname()
 			return withCaller(ctx, c)
 		}

@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -74,7 +76,11 @@ func verifyCall(w http.ResponseWriter, r *request, h *api.Hook) error {
 	connection := http.NewResponseController(streaming(w))
 	_ = connection.SetReadDeadline(time.Now().Add(callTime)) // not all connections have one
 	r.Body = http.MaxBytesReader(w, r.Body, maxCall)
-	if err := hookapi.Verify(r.Request, h.Secret, time.Now()); err != nil {
+	err := hookapi.Verify(r.Request, h.Secret, time.Now())
+	if errors.As(err, new(*http.MaxBytesError)) {
+		return errCallTooLarge{}
+	}
+	if err != nil {
 		return errdefs.ErrUnauthenticated.WithMessage(err.Error())
 	}
 	_ = connection.SetReadDeadline(time.Time{})
@@ -82,6 +88,13 @@ func verifyCall(w http.ResponseWriter, r *request, h *api.Hook) error {
 		welcome()
 	}
 	return nil
+}
+
+// errCallTooLarge is the error of a signed call whose body exceeds maxCall.
+type errCallTooLarge struct{}
+
+func (errCallTooLarge) Error() string {
+	return fmt.Sprintf("the body of the webhook call is larger than %d MiB: send a smaller one, shoal does not use its content", maxCall>>20)
 }
 
 // waitOf reads ?wait and ?wait=DURATION; 0 for neither.

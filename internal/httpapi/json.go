@@ -121,7 +121,7 @@ func statusOf(err error) int {
 	switch {
 	case errors.As(err, &refused):
 		return refused.answer.status
-	case errors.As(err, new(errTooLarge)):
+	case errors.As(err, new(errTooLarge)), errors.As(err, new(errCallTooLarge)):
 		return http.StatusRequestEntityTooLarge
 	case errdefs.IsNotFound(err):
 		return http.StatusNotFound

@@ -36,8 +36,10 @@ type ClientAuth interface {
 
 const (
 	handshakeTime = 10 * time.Second
-	// maxUnauth and maxUnauthPerAddr limit the connections with an unfinished
-	// handshake, in total and for each address.
+	// unauthLifetime is how long a client without a certificate has to show a valid token, or a webhook's secret.
+	unauthLifetime = time.Minute
+	// maxUnauth and maxUnauthPerAddr limit the connections that have not
+	// authenticated yet, in total and for each address.
 	maxUnauth        = 256
 	maxUnauthPerAddr = 64
 	// keepAlive detects disconnected clients of idle streams.
@@ -66,7 +68,7 @@ func ListenTLS(addr string, g ClientAuth, log *zap.Logger) (net.Listener, error)
 
 // ServeTLS answers requests on a listener of ListenTLS until ctx ends, and closes it.
 func ServeTLS(ctx context.Context, l net.Listener, h http.Handler, g ClientAuth, log *zap.Logger) error {
-	return Serve(ctx, l, asRemote(h, g), log)
+	return runServer(ctx, l, &http.Server{Handler: asRemote(h, g), MaxHeaderBytes: maxNetworkHeader}, log)
 }
 
 // asRemote verifies the client's certificate again for each request: it may have

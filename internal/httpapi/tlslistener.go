@@ -26,7 +26,7 @@ type tlsListener struct {
 	auth     ClientAuth
 	config   *tls.Config
 	log      *zap.Logger
-	unauth   *connlimit.Limiter // connections with an unfinished handshake
+	unauth   *connlimit.Limiter // connections that have not authenticated yet
 	accepted chan net.Conn
 	closed   chan struct{}
 	once     sync.Once
@@ -44,6 +44,7 @@ type clientConn struct {
 	listener *tlsListener
 	tls      *tls.Conn
 	place    connlimit.Place // until the client is authenticated
+	expiry   *time.Timer     // closes the connection unless the client authenticates
 }
 
 // recheckInterval is how often the certificates of open connections are verified again.
@@ -145,10 +146,11 @@ func (l *tlsListener) accept() {
 
 func (l *tlsListener) handshake(ctx context.Context, conn net.Conn, place connlimit.Place) {
 	c := &clientConn{Conn: conn, listener: l, place: place}
+	c.expiry = time.AfterFunc(unauthLifetime, func() { _ = conn.Close() })
 	c.tls = tls.Server(c, l.config)
 	err := c.tls.HandshakeContext(ctx)
 	if err != nil || len(c.tls.ConnectionState().PeerCertificates) > 0 {
-		place.Leave()
+		c.liftLimits()
 	}
 	if err != nil {
 		l.log.Debug("refused a connection to the API", zap.Stringer("from", conn.RemoteAddr()), zap.Error(err))
@@ -202,10 +204,16 @@ func (l *tlsListener) open() []*clientConn {
 	return slices.Collect(maps.Keys(l.conns))
 }
 
+// liftLimits ends the limits of an unauthenticated connection.
+func (c *clientConn) liftLimits() {
+	c.place.Leave()
+	c.expiry.Stop()
+}
+
 // Close is called by the TLS connection when the HTTP server closes it, or by the
 // listener.
 func (c *clientConn) Close() error {
-	c.place.Leave()
+	c.liftLimits()
 	c.listener.mu.Lock()
 	delete(c.listener.conns, c)
 	c.listener.mu.Unlock()

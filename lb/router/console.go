@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 
+	"shoal/internal/connlimit"
 	"shoal/lb/route"
 )
 
@@ -19,7 +20,15 @@ func (r *Router) console() *http.Server {
 	if h == nil {
 		h = http.NotFoundHandler()
 	}
-	return &http.Server{Handler: h, ErrorLog: silent(), ReadHeaderTimeout: headerTime, MaxHeaderBytes: maxRequestHead}
+	return &http.Server{Handler: limitRequests(h), ErrorLog: silent(), ReadHeaderTimeout: headerTime, MaxHeaderBytes: maxRequestHead}
+}
+
+// limitRequests bounds what the clients of the console's host can cost. Both the process and the daemon need it:
+// each holds memory for a request, and neither can authenticate clients on a worker.
+func limitRequests(h http.Handler) http.Handler {
+	return connlimit.Requests(h, connlimit.DefaultRequestLimits(), func(r *http.Request) net.Addr {
+		return &net.TCPAddr{IP: net.ParseIP(r.Header.Get("X-Real-Ip"))}
+	})
 }
 
 // serveConsole has the daemon answer a browser. Its address is in X-Real-Ip, which it cannot set itself.
@@ -34,7 +43,7 @@ func (s *handler) serveConsole(w http.ResponseWriter, r *http.Request, c *client
 
 // toDaemon passes requests on to the daemon.
 func toDaemon(dir directory) http.Handler {
-	return &httputil.ReverseProxy{
+	return limitRequests(&httputil.ReverseProxy{
 		Transport: &http.Transport{
 			DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return dir.dial(ctx, consoleSocket) },
 			DisableCompression: true, IdleConnTimeout: idleTime,
@@ -52,7 +61,7 @@ func toDaemon(dir directory) http.Handler {
 			}
 			http.Error(w, "503: shoal is starting on this node. The page loads again by itself.", http.StatusServiceUnavailable)
 		},
-	}
+	})
 }
 
 // withConsole adds the console's host to those that need certificates.

@@ -3,9 +3,12 @@ package router
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"time"
 
 	"shoal/lb/route"
 )
@@ -46,5 +49,46 @@ func TestConsole(t *testing.T) {
 	text, err := io.ReadAll(ask(true).Body)
 	if want := "Web.test /a%2Fb?c [192.0.2.7]"; err != nil || string(text) != want {
 		t.Errorf("%s, %v; want %s", text, err, want)
+	}
+}
+
+// TestOwnResponsesDoNotAwaitBodies: a client that never sends its body gets a response, and loses its connection.
+func TestOwnResponsesDoNotAwaitBodies(t *testing.T) {
+	e := newEdge(t, route.Route{Secure: true, Plain: true})
+	dir, err := openDirectory(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(dir.close)
+	host := "console.test"
+	e.console.Store(&host)
+	e.challenge = func(*http.Request, string, string) string { return "proof" }
+	for name, c := range map[string]struct {
+		server       *http.Server
+		path, status string
+		host         string
+	}{
+		"no route":             {newServer(e.handler, nil), "/", "404", "other.test"},
+		"a redirect":           {newServer(e.handler, nil), "/", "308", host},
+		"a challenge":          {newServer(e.handler, nil), challengePath + "token", "200", host},
+		"the console's proxy":  {newServer(toDaemon(dir), nil), "/", "503", host},
+		"the console's server": {(&Router{}).console(), "/", "404", host},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := listen(t)
+			go func() { _ = c.server.Serve(l) }()
+			defer c.server.Close()
+			conn, err := net.Dial("tcp", l.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			_ = conn.SetDeadline(time.Now().Add(time.Minute))
+			fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Length: 100\r\n\r\n", c.path, c.host)
+			if text, err := io.ReadAll(conn); err != nil || !strings.HasPrefix(string(text), "HTTP/1.1 "+c.status) {
+				t.Errorf("got %q, %v; want %s", text, err, c.status)
+			}
+		})
 	}
 }

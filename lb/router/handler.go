@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"shoal/internal/connlimit"
 )
 
 // handler answers the requests of clients.
@@ -49,16 +51,19 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if !near.secure && strings.HasPrefix(r.URL.Path, challengePath) {
 		if text := s.challenge(r, hostOf(r.Host), r.URL.Path[len(challengePath):]); text != "" {
+			connlimit.IgnoreBody(w, r)
 			w.Header().Set("Content-Type", "text/plain")
 			_, _ = w.Write([]byte(text)) // the authority asks again
 			return
 		}
 	}
 	if r.Method == http.MethodConnect {
+		connlimit.IgnoreBody(w, r)
 		http.Error(w, "This is no proxy for other hosts.", http.StatusMethodNotAllowed)
 		return
 	}
 	if !wellFormed(r) {
+		connlimit.IgnoreBody(w, r)
 		http.Error(w, "400: the request is malformed.", http.StatusBadRequest)
 		return
 	}
@@ -116,6 +121,7 @@ func (s *handler) unrouted(w http.ResponseWriter, r *http.Request, t *table, c *
 		s.toHTTPS(w, r)
 		return
 	}
+	connlimit.IgnoreBody(w, r)
 	w.Header().Set("Cache-Control", "no-store") // the service may come
 	http.Error(w, "404: no service of this cluster answers this address.", http.StatusNotFound)
 }
@@ -126,6 +132,7 @@ func (s *handler) toHTTPS(w http.ResponseWriter, r *http.Request) {
 	if p := s.secure.Load(); p != nil && *p != "" && *p != "443" {
 		host = net.JoinHostPort(strings.Trim(host, "[]"), *p)
 	}
+	connlimit.IgnoreBody(w, r)
 	w.Header().Set("Location", "https://"+host+r.URL.RequestURI())
 	w.WriteHeader(http.StatusPermanentRedirect)
 }

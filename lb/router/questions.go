@@ -6,9 +6,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"time"
+
+	"shoal/internal/connlimit"
 )
 
 // The process asks the daemon over daemon.sock, in HTTP with JSON.
@@ -78,14 +81,21 @@ const absentTime = 10 * time.Second
 // maxQuestions bounds the questions at a time that any client can cause.
 const maxQuestions = 16
 
+// maxChallenges and maxChallengesPerAddr bound the requests for ACME challenges that wait for their question.
+const (
+	maxChallenges        = 256
+	maxChallengesPerAddr = 32
+)
+
 // asker is the process's end.
 type asker struct {
 	*peer
-	places chan struct{}
+	places     chan struct{}
+	challenges *connlimit.Limiter
 }
 
 func newAsker(dir directory) asker {
-	return asker{newPeer(dir, daemonSocket), make(chan struct{}, maxQuestions)}
+	return asker{newPeer(dir, daemonSocket), make(chan struct{}, maxQuestions), connlimit.NewFair(maxChallenges, maxChallengesPerAddr)}
 }
 
 // patient repeats a question until the daemon is there.
@@ -135,9 +145,10 @@ func (a asker) certificate(ctx context.Context, name, protocol string) (*tls.Cer
 	return cert, m.Again, err
 }
 
-func (a asker) challenge(ctx context.Context, host, token string) (text string, err error) {
+func (a asker) challenge(ctx context.Context, from net.Addr, host, token string) (text string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, questionTime)
 	defer cancel()
+	defer a.challenges.Add(from, cancel).Leave()
 	if err := a.enter(ctx); err != nil {
 		return "", err
 	}

@@ -3,6 +3,7 @@ package router
 import (
 	"bufio"
 	"io"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ const smallReply = 2 << 10
 
 // reply writes a response of HTTP/1.1 as http.Server does, to any request but HEAD.
 type reply struct {
+	to     io.Writer // what out writes to
 	out    *bufio.Writer
 	header http.Header
 	status int
@@ -31,7 +33,15 @@ type reply struct {
 func (w *reply) begin(to io.Writer, last bool) {
 	w.out.Reset(to)
 	clear(w.header)
-	*w = reply{out: w.out, header: w.header, small: w.small[:0], close: last}
+	*w = reply{to: to, out: w.out, header: w.header, small: w.small[:0], close: last}
+}
+
+// SetWriteDeadline is for http.ResponseController. The deadline also applies to later requests, until it is removed.
+func (w *reply) SetWriteDeadline(t time.Time) error {
+	if c, ok := w.to.(net.Conn); ok {
+		return c.SetWriteDeadline(t)
+	}
+	return http.ErrNotSupported
 }
 
 // Header implements http.ResponseWriter. After WriteHeader, only trailers may be set.

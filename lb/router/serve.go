@@ -9,6 +9,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/signal"
 	"runtime"
@@ -95,7 +96,8 @@ func serve(ctx context.Context, path string, complain func(string, ...any), comp
 	p.handler = &handler{
 		tables: newTables(compile), succeeded: make(chan struct{}), log: newAccessLog(path), ask: newAlarm(ctx, daemon.task).ring,
 		challenge: func(r *http.Request, host, token string) string {
-			text, _ := daemon.challenge(r.Context(), host, token) // a service may have an answer of its own
+			from, _ := netip.ParseAddrPort(r.RemoteAddr)                                         // clients with an unknown address count as one
+			text, _ := daemon.challenge(r.Context(), net.TCPAddrFromAddrPort(from), host, token) // a service may have an answer of its own
 			return text
 		},
 	}
