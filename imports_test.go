@@ -22,11 +22,12 @@ var parts = []struct {
 	{"internal/api", []string{"internal/nearest"}, "the cluster's objects depend on nothing but suggestions for their labels"},
 	{"internal/atomicfile", nil, "a leaf: it only writes files"},
 	{"internal/backup", nil, "a leaf: it only has the format of backups"},
+	{"internal/bounded", nil, "a leaf: it only reads files up to a limit"},
 	{"internal/build", nil, "a leaf: it only has the program's version"},
 	{"internal/link", nil, "a leaf: it only calculates timeouts"},
 	{"internal/notify", nil, "a leaf: wake-ups and sets that coalesce"},
 	{"internal/spool", nil, "a leaf: it only keeps what a socket has not taken"},
-	{"internal/connlimit", nil, "a leaf: it only counts connections"},
+	{"internal/connlimit", nil, "a leaf: it only limits connections and requests"},
 	{"internal/outbound", nil, "a leaf: it only checks addresses"},
 	{"internal/retryafter", nil, "a leaf: it only reads an HTTP header"},
 	{"internal/routes", nil, "a leaf: it only matches paths"},
@@ -86,7 +87,7 @@ var parts = []struct {
 	{"cli", []string{"internal/access", "cli/compose", "internal/doctor", "internal/policy/report", "internal/nearest", "internal/build", "service/autoscale", "service/quota", engine}, "the command line is an ordinary API client"},
 }
 
-var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/connlimit", "internal/leanjson", "internal/link", "internal/notify", "internal/outbound", "internal/retryafter", "internal/routes", "internal/spool", "internal/visible"}
+var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/bounded", "internal/connlimit", "internal/leanjson", "internal/link", "internal/notify", "internal/outbound", "internal/retryafter", "internal/routes", "internal/spool", "internal/visible"}
 
 const (
 	module = "shoal/"

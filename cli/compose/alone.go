@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"shoal/cli/compose/encrypted"
+	"shoal/internal/bounded"
 )
 
 // A stack file that somebody sends from elsewhere must not get at the files of this machine: the program may be the
@@ -48,12 +49,30 @@ func (d disk) read(path string) ([]byte, error) {
 	if name := unpacked(path); name != path {
 		return readPacked(d.artifacts, name)
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
+	return bounded.ReadFile(path, maxFile)
+}
+
+// size returns how many bytes read would return at most, or 0 if that is unknown. It does not open the file, which may be a
+// pipe that can be read only once.
+func (d disk) size(path string) int {
+	if d.none || unpacked(path) != path {
+		data, _ := d.read(path)
+		return len(data)
 	}
-	defer f.Close()
-	return readBounded(f, path)
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return int(min(info.Size(), maxFile))
+}
+
+// isStream reports whether a file is a pipe or a terminal, which can be read only once.
+func (d disk) isStream(path string) bool {
+	if d.none {
+		return false
+	}
+	info, err := os.Stat(path)
+	return err == nil && !info.Mode().IsRegular()
 }
 
 // nowhere is compose-go's way to files, if there are none.

@@ -19,12 +19,8 @@ type confiner struct {
 	bases, entries, text int
 }
 
-const (
-	// maxBases bounds the services that are copied from extended files. It also ends a circle of them.
-	maxBases = 1000
-	// maxExpanded bounds the text of an artifact, in which a long value may have many aliases.
-	maxExpanded = 16 << 20
-)
+// maxBases bounds the services that are copied from extended files. It also ends a circle of them.
+const maxBases = 1000
 
 func (c *confiner) errorAt(n *yaml.Node, text string, args ...any) error {
 	return fmt.Errorf("%s: %s", Pos{c.source.name, n.Line}, fmt.Sprintf(text, args...))

@@ -29,6 +29,9 @@ func environment(in Input, d disk) (map[string]string, error) {
 			path = filepath.Join(in.Dir, path)
 		}
 		values, err := d.interpreted(path, env)
+		if onlyTooLarge(err) != nil {
+			return nil, fmt.Errorf("--env-file: %w", err)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -66,6 +69,9 @@ func withLineFeeds(text []byte) []byte {
 func (d disk) interpreted(path string, env map[string]string) (map[string]string, error) {
 	data, err := d.readText(path)
 	if err != nil {
+		return nil, err
+	}
+	if err := expandVariables(path, data, env, map[string]string{}); err != nil {
 		return nil, err
 	}
 	values, err := dotenv.UnmarshalWithLookup(string(data), func(name string) (string, bool) {

@@ -23,6 +23,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"shoal/cli/compose/encrypted"
+	"shoal/internal/bounded"
 )
 
 // Input is what a stack is loaded from.
@@ -179,7 +180,7 @@ func open(in Input) (sources []*source, dir string, err error) {
 		switch {
 		case file == "-":
 			name = "<stdin>"
-			content, err = readBounded(in.Stdin, name)
+			content, err = bounded.Read(name, in.Stdin, maxFile)
 		default:
 			path := file
 			if !filepath.IsAbs(path) {

@@ -18,6 +18,7 @@ type reader struct {
 	checker     *checker
 	vars        substitution
 	done        map[string]bool
+	parsed      map[string]*source // included and extended files, by path
 	projectName string
 	entries     expansion
 	disk        disk
@@ -31,7 +32,7 @@ type reader struct {
 func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 	p.disk = in.disk()
 	p.disk.warn = p.note
-	r = &reader{in: in, vars: vars, done: map[string]bool{}, entries: expansion{}, disk: p.disk}
+	r = &reader{in: in, vars: vars, done: map[string]bool{}, parsed: map[string]*source{}, entries: expansion{}, disk: p.disk}
 	if r.sources, r.dir, err = open(in); err != nil {
 		return nil, err
 	}
@@ -42,6 +43,9 @@ func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 	p.checker = newChecker(r.text)
 	p.checker.alone = in.Alone
 	r.checker = p.checker
+	if err := r.checkSize(p.env); err != nil {
+		return nil, err
+	}
 	for _, s := range r.sources {
 		p.Warnings = append(p.Warnings, s.warnings...)
 		if err := r.check(s, r.dir, r.dir); err != nil {
@@ -186,12 +190,9 @@ func (r *reader) extended(in *source, service string, n *yaml.Node, base string)
 	r.checker.bases[service] = append(r.checker.bases[service], other)
 	if file != nil {
 		path := absolute(base, r.text(file.Value))
-		content, err := r.disk.read(path)
-		if err != nil {
-			return nil //nolint:nilerr // loading reports it if the file is needed
-		}
-		if in, err = parse(shown(r.in.Dir, path), content); err != nil {
-			return err
+		var err error
+		if in, err = r.parseOnce(path); in == nil {
+			return err // without an error, loading reports the problem if the file is needed
 		}
 		base = filepath.Dir(path)
 	}
@@ -227,6 +228,19 @@ func (r *reader) open(path string) (*source, error) {
 		return nil, err
 	}
 	return parse(shown(r.in.Dir, path), content)
+}
+
+// parseOnce returns a Compose file that another one names, or nil if it cannot be read.
+func (r *reader) parseOnce(path string) (*source, error) {
+	if s := r.parsed[path]; s != nil {
+		return s, nil
+	}
+	content, err := r.disk.read(path)
+	if err != nil {
+		return nil, onlyTooLarge(err)
+	}
+	r.parsed[path], err = parse(shown(r.in.Dir, path), content)
+	return r.parsed[path], err
 }
 
 // text interpolates variables in a name.

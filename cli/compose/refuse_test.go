@@ -82,7 +82,7 @@ func TestRefused(t *testing.T) {
 		"circular anchor":       {"a: &a [*a]", ""},
 		"bomb":                  {bomb(), "more than 200000 entries once its aliases are followed"},
 		"deep":                  {strings.Repeat("[", 5000), ""},
-		"large base":            {largeBase(), "more than 200000 entries once services have what they extend"},
+		"large base":            {largeBase(), "more than 400000 entries with each use of this service in extends"},
 		"ranges of ports":       {oneService("ports", "- 'N-65535:N-65535'")(100), "more than 200000 entries once services have what they extend, and each port of a range counts"},
 		"long command":          {web + "command: '" + strings.Repeat("x", 200_000) + "'", "line 4: command has more than 128 KiB"},
 		"nested variables":      {"name: '" + strings.Repeat("${A:-", 21) + strings.Repeat("}", 21) + "'", "line 1: variables within variables, more than 20 deep"},
@@ -406,7 +406,7 @@ func FuzzLoad(f *testing.F) {
 func TestLongVariables(t *testing.T) {
 	for file, want := range map[string]string{
 		"services: {web: {image: x, working_dir: '" + strings.Repeat("${A}", 10) + "'}}":                          "the variables in one value have more than 128 KiB",
-		"services: {web: {image: x, labels: [" + strings.Repeat("'a=${A}',", 5000) + "]}}":                        "the values of all variables in the file have more than 64 MiB",
+		"services: {web: {image: x, labels: [" + strings.Repeat("'a=${A}',", 5000) + "]}}":                        "<stdin>:1: the stack has more than 16 MiB",
 		"services: {web: {image: x, working_dir: '" + strings.Repeat("${A:-", 3) + strings.Repeat("}", 3) + "'}}": "",
 	} {
 		_, err := Load(t.Context(), Input{Name: "s", Files: []string{"-"}, Stdin: strings.NewReader(file), Alone: true, Env: map[string]string{"A": strings.Repeat("y", 30_000)}})

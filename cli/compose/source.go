@@ -45,17 +45,6 @@ type source struct {
 	bases, warnings []string
 }
 
-func readBounded(r io.Reader, name string) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(r, maxFile+1))
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	if len(data) > maxFile {
-		return nil, fmt.Errorf("%s is larger than %d MiB", name, maxFile>>20)
-	}
-	return data, nil
-}
-
 // parse parses the YAML of a file, and rejects files that are too large once their aliases are followed.
 func parse(name string, content []byte) (*source, error) {
 	content, err := Text(name, content)
@@ -64,6 +53,8 @@ func parse(name string, content []byte) (*source, error) {
 	}
 	s := &source{name: name, content: content}
 	dec := yaml.NewDecoder(bytes.NewReader(content))
+	var total extent
+	sizes := newSizer(nil)
 	for {
 		var doc yaml.Node
 		err := dec.Decode(&doc)
@@ -74,10 +65,12 @@ func parse(name string, content []byte) (*source, error) {
 			return nil, yamlError(name, content, err)
 		}
 		m := measure{sizes: map[*yaml.Node]int{}}
-		if n, err := m.size(&doc, 0); err != nil {
+		if _, err := m.size(&doc, 0); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
-		} else if n > maxNodes {
-			return nil, fmt.Errorf("%s: more than %d entries once its aliases are followed", name, maxNodes)
+		}
+		total = total.plus(sizes.size(&doc))
+		if err := total.checkFile(name); err != nil {
+			return nil, err
 		}
 		s.docs = append(s.docs, &doc)
 	}

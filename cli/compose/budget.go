@@ -1,0 +1,376 @@
+package compose
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"shoal/internal/bounded"
+)
+
+const (
+	// maxStackNodes bounds the entries of all files of a stack, each counted as often as it is used.
+	maxStackNodes = 2 * maxNodes
+	// maxObjectFiles bounds the files of all secrets and configs, which are not parsed and so cost less.
+	maxObjectFiles = 256 << 20
+	// skippedShare is how many bytes of comments in a file of variables count as one: they cost time, but no memory.
+	skippedShare = 16
+)
+
+// budget adds up what a stack expands to, before the library expands it. Small files can multiply each other with
+// variables, include, extends, env_file and label_file. The budget follows these as the library does, and counts a
+// part each time that it is used. It ignores all problems except size: loading reports them.
+type budget struct {
+	in          Input
+	disk        disk
+	env         map[string]string
+	open        func(path string) (*source, error) // see reader.parseOnce
+	used        extent
+	objectFiles int
+
+	// These are caches: a stack may name the same file or service very often.
+	bases    map[baseKey]*yaml.Node
+	envFiles map[envFileKey]extent
+	objects  map[string]int
+}
+
+// budgetScope is the files that share their variables: those of the command line, or of one entry of include.
+type budgetScope struct {
+	env      map[string]string
+	sizes    sizer
+	extended map[*source]bool
+	parents  []*source // the files that include these
+}
+
+type baseKey struct {
+	file    *source
+	service string
+}
+
+type envFileKey struct {
+	path        string
+	interpreted bool
+}
+
+// checkSize returns an error if the stack is too large once it is expanded.
+func (r *reader) checkSize(env map[string]string) error {
+	b := &budget{
+		in: r.in, disk: r.disk, env: env, open: r.parseOnce,
+		bases: map[baseKey]*yaml.Node{}, envFiles: map[envFileKey]extent{}, objects: map[string]int{},
+	}
+	b.disk.warn = nil // the files may belong to services that are not deployed
+	scope := b.newScope(env, nil)
+	for _, s := range r.sources {
+		if err := b.file(s, r.dir, scope); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *budget) newScope(env map[string]string, parents []*source) *budgetScope {
+	added := func(value string) (n int) {
+		if b.in.Verbatim || !strings.Contains(value, "$") {
+			return 0
+		}
+		vars := quietly(nil)
+		vars.lookup = func(name string) (string, bool) {
+			found, ok := env[name]
+			n = min(n+len(found), maxExpanded+1)
+			return found[:min(len(found), 1)], ok // enough to choose between a variable and its default
+		}
+		_, _ = vars.replace(value)
+		return n
+	}
+	return &budgetScope{env: env, sizes: newSizer(added), extended: map[*source]bool{}, parents: parents}
+}
+
+// spend counts a part of a file. with says what makes it larger than it is written.
+func (b *budget) spend(e extent, s *source, line int, with string) error {
+	b.used = b.used.plus(e)
+	const text = "%s: the stack has more than %s with %s: use large parts less often, or split the stack"
+	switch {
+	case b.used.entries > maxStackNodes:
+		return fmt.Errorf(text, Pos{s.name, line}, fmt.Sprint(maxStackNodes, " entries"), with)
+	case b.used.bytes > maxExpanded:
+		return fmt.Errorf(text, Pos{s.name, line}, fmt.Sprint(maxExpanded>>20, " MiB"), with)
+	}
+	return nil
+}
+
+// text returns the value of a node, which may be nil, with its variables replaced.
+func (b *budget) text(n *yaml.Node, scope *budgetScope) string {
+	switch {
+	case n == nil:
+		return ""
+	case b.in.Verbatim:
+		return n.Value
+	}
+	text, _ := quietly(func() map[string]string { return scope.env }).replace(n.Value)
+	return text
+}
+
+// onlyTooLarge returns err if it is about the size of a file, and otherwise nil.
+func onlyTooLarge(err error) error {
+	if errors.As(err, new(*bounded.TooLargeError)) {
+		return err
+	}
+	return nil
+}
+
+// documents counts the text of a file.
+func (b *budget) documents(s *source, scope *budgetScope) error {
+	for _, doc := range s.docs {
+		if err := b.spend(scope.sizes.size(doc), s, doc.Line, "this file's aliases and variables, and all files that it includes or extends"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// file counts a file and all files that it names. Its relative paths start at dir.
+func (b *budget) file(s *source, dir string, scope *budgetScope) error {
+	if err := b.documents(s, scope); err != nil {
+		return err
+	}
+	for _, doc := range s.docs {
+		for _, entry := range listed(child(doc, "include")) {
+			if err := b.include(s, entry, dir, scope); err != nil {
+				return err
+			}
+		}
+		for _, service := range mergedValues(child(doc, "services")) {
+			if err := b.service(s, service, dir, scope); err != nil {
+				return err
+			}
+		}
+		for _, object := range slices.Concat(mergedValues(child(doc, "secrets")), mergedValues(child(doc, "configs"))) {
+			if err := b.object(s, object, dir, scope); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// mergedValues returns the values of a mapping, with those of the mappings that it merges.
+func mergedValues(n *yaml.Node) (all []*yaml.Node) {
+	if n == nil || n.Kind != yaml.MappingNode {
+		return nil
+	}
+	for pair := range slices.Chunk(n.Content, 2) {
+		if !merges(pair[0]) {
+			all = append(all, follow(pair[1]))
+			continue
+		}
+		for _, from := range listed(follow(pair[1])) {
+			all = append(all, mergedValues(from)...)
+		}
+	}
+	return all
+}
+
+// include counts an entry of include, whose files have their own variables.
+func (b *budget) include(s *source, entry *yaml.Node, dir string, outer *budgetScope) error {
+	paths := []*yaml.Node{entry}
+	if entry.Kind == yaml.MappingNode {
+		paths = listed(child(entry, "path"))
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	folder := filepath.Dir(absolute(dir, b.text(paths[0], outer)))
+	if given := b.text(child(entry, "project_directory"), outer); given != "" {
+		folder = absolute(dir, given)
+	}
+	envFiles := b.paths(child(entry, "env_file"), dir, outer)
+	if len(envFiles) == 0 {
+		envFiles = []string{filepath.Join(folder, ".env")}
+	}
+	env, err := b.libraryVariables(s, entry.Line, envFiles, outer.env)
+	if err != nil {
+		return err
+	}
+	maps.Copy(env, outer.env)
+	if err := b.spend(extent{bytes: len(env)}, s, entry.Line, "the variables of each included file"); err != nil {
+		return err
+	}
+	scope := b.newScope(env, append(slices.Clip(outer.parents), s))
+	for _, path := range paths {
+		included, err := b.open(absolute(dir, b.text(path, outer)))
+		if err != nil {
+			return err
+		}
+		if included == nil || slices.Contains(scope.parents, included) {
+			continue
+		}
+		if err := b.file(included, folder, scope); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// paths returns the files that a field names, alone or in a list.
+func (b *budget) paths(field *yaml.Node, dir string, scope *budgetScope) (all []string) {
+	for _, n := range listed(field) {
+		all = append(all, absolute(dir, b.text(n, scope)))
+	}
+	return all
+}
+
+// libraryVariables counts files of variables that the library reads itself, without a limit, and returns their values.
+func (b *budget) libraryVariables(s *source, line int, paths []string, env map[string]string) (map[string]string, error) {
+	values := map[string]string{}
+	for _, path := range paths {
+		data, err := b.disk.read(path)
+		if err := cmp.Or(onlyTooLarge(err), expandVariables(path, data, env, values)); err != nil {
+			return nil, fmt.Errorf("%s: %w", Pos{s.name, line}, err)
+		}
+		if err := b.spend(variablesExtent(data, values), s, line, "each use of "+shown(b.in.Dir, path)); err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
+}
+
+func variablesExtent(file []byte, values map[string]string) extent {
+	e := extent{entries: len(values), bytes: len(file) / skippedShare}
+	for name, value := range values {
+		e.bytes += len(name) + len(value)
+	}
+	return e
+}
+
+// service counts what a service gets from elsewhere: its own text was counted with its file.
+func (b *budget) service(s *source, n *yaml.Node, dir string, scope *budgetScope) error {
+	for seen := map[*yaml.Node]bool{}; n != nil && !seen[n]; {
+		if len(seen) > 0 {
+			if err := b.spend(scope.sizes.size(n), s, n.Line, "each use of this service in extends"); err != nil {
+				return err
+			}
+		}
+		seen[n] = true
+		for _, part := range append(listed(child(n, "pre_start")), n) {
+			if err := b.variables(s, part, dir, scope); err != nil {
+				return err
+			}
+		}
+		var err error
+		if s, n, dir, err = b.base(s, child(n, "extends"), dir, scope); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// base returns the service that extends names, with its file and directory. The service is nil if there is none.
+func (b *budget) base(s *source, extends *yaml.Node, dir string, scope *budgetScope) (_ *source, _ *yaml.Node, _ string, err error) {
+	if extends == nil {
+		return s, nil, dir, nil
+	}
+	if file := b.text(child(extends, "file"), scope); file != "" {
+		path := absolute(dir, file)
+		dir = filepath.Dir(path)
+		if s, err = b.open(path); s == nil {
+			return nil, nil, dir, err
+		}
+		if !scope.extended[s] {
+			scope.extended[s] = true
+			err = b.documents(s, scope)
+		}
+	}
+	name := b.text(cmp.Or(child(extends, "service"), extends), scope)
+	key := baseKey{s, name}
+	if _, ok := b.bases[key]; !ok {
+		for _, doc := range s.docs {
+			b.bases[key] = cmp.Or(child(child(doc, "services"), name), b.bases[key])
+		}
+	}
+	return s, b.bases[key], dir, err
+}
+
+// variables counts the environment and the label files of a service.
+func (b *budget) variables(s *source, n *yaml.Node, dir string, scope *budgetScope) error {
+	if _, err := b.libraryVariables(s, n.Line, b.paths(child(n, "label_file"), dir, scope), nil); err != nil {
+		return err
+	}
+	for _, entry := range listed(child(n, "env_file")) {
+		key := envFileKey{
+			path:        absolute(dir, b.text(cmp.Or(child(entry, "path"), entry), scope)),
+			interpreted: entry.Kind == yaml.MappingNode && b.text(child(entry, "format"), scope) != "raw",
+		}
+		if err := b.spend(b.envFile(key), s, entry.Line, "each use of "+shown(b.in.Dir, unpacked(key.path))); err != nil {
+			return err
+		}
+	}
+	passed := extent{bytes: b.passedBytes(child(n, "environment"), scope)}
+	return b.spend(passed, s, n.Line, "the variables that services take from the environment")
+}
+
+// passedBytes returns the size of the variables that a field environment lists without a value.
+func (b *budget) passedBytes(field *yaml.Node, scope *budgetScope) (n int) {
+	add := func(name string) { n = min(n+len(cmp.Or(b.env[name], scope.env[name])), maxExpanded+1) }
+	if field != nil && field.Kind == yaml.SequenceNode {
+		for _, entry := range listed(field) {
+			add(strings.TrimSuffix(b.text(entry, scope), "="))
+		}
+	}
+	for name, value := range keyed(field) {
+		switch {
+		case name == "<<":
+			for _, from := range listed(value) {
+				n = min(n+b.passedBytes(from, scope), maxExpanded+1)
+			}
+		case !filled(value):
+			add(name)
+		}
+	}
+	return n
+}
+
+// envFile returns the size of the variables that a file of env_file gives to a service.
+func (b *budget) envFile(key envFileKey) extent {
+	if known, ok := b.envFiles[key]; ok {
+		return known
+	}
+	if b.disk.isStream(key.path) {
+		return extent{} // its content must be left for the service
+	}
+	data, _ := b.disk.readText(key.path)
+	values := map[string]string{}
+	if key.interpreted {
+		_ = expandVariables(key.path, data, b.env, values) // reported if the service is deployed
+	} else {
+		for line := range strings.Lines(string(data)) {
+			if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+				name, value, _ := strings.Cut(line, "=")
+				values[name] = cmp.Or(value, b.env[name])
+			}
+		}
+	}
+	b.envFiles[key] = variablesExtent(data, values)
+	return b.envFiles[key]
+}
+
+// object counts the data of a secret or config.
+func (b *budget) object(s *source, n *yaml.Node, dir string, scope *budgetScope) error {
+	if file := b.text(child(n, "file"), scope); file != "" {
+		path := absolute(dir, file)
+		if _, ok := b.objects[path]; !ok {
+			b.objects[path] = b.disk.size(path)
+		}
+		b.objectFiles += b.objects[path]
+		if b.objectFiles > maxObjectFiles {
+			return fmt.Errorf("%s: the files of all secrets and configs have more than %d MiB: split the stack", Pos{s.name, n.Line}, maxObjectFiles>>20)
+		}
+	}
+	name := b.text(child(n, "environment"), scope)
+	return b.spend(extent{bytes: len(cmp.Or(b.env[name], scope.env[name]))}, s, n.Line, "the variables that secrets and configs take from the environment")
+}
