@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -26,6 +25,7 @@ import (
 	"shoal/cli/login"
 	"shoal/internal/access"
 	"shoal/internal/api"
+	"shoal/internal/bounded"
 )
 
 // LoginCommand is "shoal login".
@@ -125,9 +125,9 @@ func askToken(cli *command.CLI, in command.Input, host string) (string, error) {
 	case in.Bool("token-stdin") && token != "":
 		return "", errors.New("--token and --token-stdin are mutually exclusive")
 	case in.Bool("token-stdin"):
-		raw, err := io.ReadAll(io.LimitReader(cli.In, command.MaxPassword))
+		raw, err := bounded.Read("stdin", cli.In, bounded.MaxLine)
 		if err != nil {
-			return "", fmt.Errorf("read the token: %w", err)
+			return "", fmt.Errorf("--token-stdin: %w", err)
 		}
 		if token = strings.TrimSpace(string(raw)); token == "" {
 			return "", errors.New("the token on stdin is empty")

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"shoal/cli/command"
@@ -210,16 +208,7 @@ const maxReport = 256 << 20
 // runPolicyReport sends only the findings, since whole reports can exceed what the API accepts.
 func runPolicyReport(ctx context.Context, cli *command.CLI, in command.Input) error {
 	image := in.Args[0]
-	from := cli.In
-	if in.Args[1] != "-" {
-		file, err := os.Open(in.Args[1])
-		if err != nil {
-			return err
-		}
-		defer file.Close()
-		from = file
-	}
-	text, err := io.ReadAll(io.LimitReader(from, maxReport))
+	text, err := cli.ReadUpTo(in.Args[1], maxReport)
 	if err != nil {
 		return fmt.Errorf("read the report: %w", err)
 	}

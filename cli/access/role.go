@@ -55,6 +55,9 @@ func runRoleSet(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if data, err = compose.Text(in.Args[1], data); err != nil {
 		return err
 	}
+	if err := compose.CheckAliases(in.Args[1], data); err != nil {
+		return err
+	}
 	role, err := readRole(in.Args[0], data)
 	if err != nil {
 		return fmt.Errorf("%s: %w", in.Args[1], err)

@@ -26,6 +26,7 @@ import (
 
 	"shoal/cli/format"
 	"shoal/internal/api"
+	"shoal/internal/bounded"
 )
 
 // Context is a directory without what its ignore file leaves out.
@@ -71,7 +72,7 @@ func Read(ctx context.Context, dir, ignoreFile string) (*Context, error) {
 }
 
 func readIgnored(file string) ([]string, error) {
-	text, err := os.ReadFile(file)
+	text, err := bounded.ReadFile(file, bounded.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

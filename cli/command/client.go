@@ -155,15 +155,19 @@ func (c *CLI) API() (*client.Client, error) {
 			opts = append(opts, client.WithHTTPClient(login.PinnedClient(pin, login.HostOf(host))))
 		}
 	}
+	if certs && strings.HasPrefix(host, "tcp://") {
+		secured, err := certClient(files)
+		if err != nil {
+			return nil, err
+		}
+		opts = append(opts, client.WithHTTPClient(secured))
+	}
 	if strings.HasPrefix(host, "ssh://") {
 		opts = append(opts, client.WithHost("http://shoal"), client.WithDialContext(c.dialSSH(host)))
 	} else {
 		opts = append(opts, client.WithHost(host))
 	}
 	opts = append(opts, client.WithAPIVersionNegotiation(), client.WithUserAgent("shoal/"+c.Build.Version), client.WithHTTPHeaders(c.headers))
-	if certs && strings.HasPrefix(host, "tcp://") {
-		opts = append(opts, client.WithTLSClientConfig(files[0], files[1], files[2]))
-	}
 	conn, err := client.NewClientWithOpts(opts...)
 	if err != nil {
 		return nil, fmt.Errorf("address of the daemon %q: %w", host, err)

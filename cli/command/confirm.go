@@ -1,18 +1,17 @@
 package command
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
+
+	"shoal/internal/bounded"
 )
 
 // Confirm asks the question and reports whether the answer was yes. An empty answer means no.
 func (c *CLI) Confirm(question string) (bool, error) {
 	fmt.Fprint(c.Out, question+" [y/N] ")
-	line, err := bufio.NewReader(c.In).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
+	line, err := bounded.ReadLine("stdin", c.In)
+	if err != nil {
 		return false, fmt.Errorf("read the answer: %w", err)
 	}
 	if !strings.HasSuffix(line, "\n") {

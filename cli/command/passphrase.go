@@ -12,6 +12,7 @@ import (
 
 	"shoal/cli/compose"
 	"shoal/cli/flags"
+	"shoal/internal/bounded"
 )
 
 // passphraseVariable has the passphrase of backups, for scripts.
@@ -86,7 +87,7 @@ func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (Passphrase, error) {
 }
 
 func passphraseFrom(path string) (Passphrase, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := bounded.ReadFile(path, bounded.MaxFile)
 	if err != nil {
 		return Passphrase{}, fmt.Errorf("--passphrase-file: %w", err)
 	}

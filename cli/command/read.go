@@ -4,11 +4,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
 	"shoal/cli/compose"
+	"shoal/internal/bounded"
 )
 
 // Env returns an environment variable, or the default if it is empty.
@@ -19,44 +19,33 @@ func Env(name, otherwise string) string {
 	return otherwise
 }
 
-// ReadFrom reads a file, or stdin if the name is "-".
-func (c *CLI) ReadFrom(from string) (data []byte, err error) {
-	if from == "-" {
-		data, err = readBounded(c.In)
-	} else {
-		data, err = readBoundedFile(from)
-	}
+// ReadFrom reads a file, or stdin if the name is "-". Its limit exceeds the cluster's, which the server reports itself.
+func (c *CLI) ReadFrom(from string) ([]byte, error) {
+	data, err := c.ReadUpTo(from, maxContent)
 	if err != nil {
 		return nil, fmt.Errorf("error reading content from %q: %w", from, err)
 	}
 	return data, nil
 }
 
-// maxRead exceeds the swarm's limit, so that the server reports larger data, and ends reads from endless devices.
-const maxRead = 2 << 20
+const maxContent = 2 << 20
 
-func readBounded(r io.Reader) ([]byte, error) { return io.ReadAll(io.LimitReader(r, maxRead)) }
-
-func readBoundedFile(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
+// ReadUpTo reads a file, or stdin if the name is "-". More than limit bytes are an error.
+func (c *CLI) ReadUpTo(from string, limit int64) ([]byte, error) {
+	if from == "-" {
+		return bounded.Read("stdin", c.In, limit)
 	}
-	defer f.Close()
-	return readBounded(f)
+	return bounded.ReadFile(from, limit)
 }
 
 // ReadText reads a text file as people save them: in UTF-8 or, with a byte-order mark, in UTF-16.
 func ReadText(name string) ([]byte, error) {
-	data, err := os.ReadFile(name)
+	data, err := bounded.ReadFile(name, bounded.MaxFile)
 	if err != nil {
 		return nil, err
 	}
 	return compose.Text(name, data)
 }
-
-// MaxPassword is longer than any token.
-const MaxPassword = 64 << 10
 
 // ReadPEM reads a PEM file that a flag names.
 func ReadPEM(path string) (string, error) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -19,6 +18,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/format"
+	"shoal/internal/bounded"
 )
 
 // Commands are those of "shoal registry".
@@ -86,9 +86,9 @@ func askLogin(cli *command.CLI, in command.Input) (user, password string, err er
 	case in.Bool("password-stdin") && user == "":
 		return "", "", errors.New("must provide --username with --password-stdin")
 	case in.Bool("password-stdin"):
-		raw, err := io.ReadAll(io.LimitReader(cli.In, command.MaxPassword))
+		raw, err := bounded.Read("stdin", cli.In, bounded.MaxLine)
 		if err != nil {
-			return "", "", fmt.Errorf("read the password: %w", err)
+			return "", "", fmt.Errorf("--password-stdin: %w", err)
 		}
 		return user, strings.TrimRight(string(raw), "\r\n"), nil
 	case password != "" && user != "":

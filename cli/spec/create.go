@@ -2,6 +2,7 @@ package spec
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"shoal/cli/flags"
 	"shoal/internal/api"
+	"shoal/internal/bounded"
 )
 
 // Create returns the spec for the flags and arguments (image, command and its arguments) of service create. It leaves
@@ -127,6 +129,9 @@ func Environment(f flags.Set) ([]string, error) {
 	var env []string
 	for _, path := range f.List("env-file") {
 		more, err := ReadEnvFile(path)
+		if errors.As(err, new(*bounded.TooLargeError)) { // the other errors have the texts of Docker's client
+			return nil, fmt.Errorf("--env-file: %w", err)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"shoal/cli/compose"
+	"shoal/internal/bounded"
 )
 
 // ParseHost parses --host: name:address, or name=address, which is easier to read with IPv6 addresses.
@@ -79,7 +80,7 @@ func ParseLabel(value string) (string, error) {
 // ReadEnvFile reads a file of KEY=value lines. A KEY alone takes its value from the client's environment, and is
 // ignored if it has none there.
 func ReadEnvFile(path string) ([]string, error) {
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadFile(path, bounded.MaxFile)
 	if err != nil {
 		return nil, err
 	}

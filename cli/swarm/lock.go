@@ -1,11 +1,9 @@
 package swarm
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"strings"
@@ -15,6 +13,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/internal/bounded"
 )
 
 func lockCommands() []command.Spec {
@@ -145,8 +144,8 @@ func readKey(cli *command.CLI, prompt string) (string, error) {
 		}
 		return strings.TrimSpace(string(key)), nil
 	}
-	key, err := bufio.NewReader(cli.In).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
+	key, err := bounded.ReadLine("stdin", cli.In)
+	if err != nil {
 		return "", fmt.Errorf("read the key: %w", err)
 	}
 	return strings.TrimSpace(key), nil

@@ -1,0 +1,35 @@
+package command
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+
+	"github.com/docker/docker/client"
+
+	"shoal/internal/bounded"
+)
+
+// certClient returns an HTTP client that uses the files of --tlscacert, --tlscert and --tlskey. Docker's client
+// could load them, but it reads files without a size limit.
+func certClient(files [3]string) (*http.Client, error) {
+	var content [3][]byte
+	for i, flag := range []string{"--tlscacert", "--tlscert", "--tlskey"} {
+		data, err := bounded.ReadFile(files[i], bounded.MaxFile)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", flag, err)
+		}
+		content[i] = data
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(content[0]) {
+		return nil, fmt.Errorf("--tlscacert: %s has no certificate in PEM format", files[0])
+	}
+	pair, err := tls.X509KeyPair(content[1], content[2])
+	if err != nil {
+		return nil, fmt.Errorf("--tlscert %s and --tlskey %s must be a certificate and its unencrypted key: %w", files[1], files[2], err)
+	}
+	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{pair}}
+	return &http.Client{Transport: &http.Transport{TLSClientConfig: config}, CheckRedirect: client.CheckRedirect}, nil
+}

@@ -1,0 +1,114 @@
+package cli
+
+import (
+	"bytes"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestLargeInputIsRefused: the error names the flag, the file and the limit.
+func TestLargeInputIsRefused(t *testing.T) {
+	startHostileAPI(t)
+	t.Chdir(t.TempDir())
+	large := bytes.Repeat([]byte("x"), 4<<20+1)
+	aliases := "allow: [&a " + strings.Repeat("x", 100_000) + strings.Repeat(", *a", 200) + "]"
+	for name, content := range map[string][]byte{"large": large, "role.yml": []byte(aliases), "stack.yml": []byte("{}")} {
+		if err := os.WriteFile(name, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const file = "large is larger than 4 MiB"
+	for line, want := range map[string][]string{
+		"backup save --passphrase-file large out":                            {"--passphrase-file", file},
+		"swarm ca --rotate --ca-cert large":                                  {"--ca-cert", file},
+		"swarm update --external-ca protocol=cfssl,url=x,cacert=large":       {"--external-ca", file},
+		"service create --env-file large web":                                {"--env-file", file},
+		"stack config -c stack.yml --env-file large":                         {"--env-file", file},
+		"stack config -c large":                                              {file},
+		"policy set p --signed-by large":                                     {"--signed-by", file},
+		"-H tcp://127.0.0.1:9 --tlscacert large --tlscert a --tlskey b info": {"--tlscacert", file},
+		"secret create s large":                                              {"large is larger than 2 MiB"},
+		"secret create s -":                                                  {"stdin is larger than 2 MiB"},
+		"registry login -u ann --password-stdin registry.test":               {"--password-stdin", "stdin is larger than 64 KiB"},
+		"role set r role.yml":                                                {"role.yml: more than 16 MiB once its aliases are followed"},
+	} {
+		var out bytes.Buffer
+		code := App{}.Run(t.Context(), append([]string{"shoal"}, strings.Fields(line)...), bytes.NewReader(large), &out, &out)
+		for _, text := range want {
+			if code == 0 || !strings.Contains(out.String(), text) {
+				t.Errorf("%s: exit code %d, %.300q; want %q", line, code, out.String(), text)
+			}
+		}
+	}
+}
+
+// TestFilesAreReadWithALimit fails for a new call that can read a file or stdin without a limit.
+func TestFilesAreReadWithALimit(t *testing.T) {
+	unlimited := []string{
+		"os.ReadFile", "os.Open", "io.ReadAll", "bufio.NewReader", "tls.LoadX509KeyPair", "client.WithTLSClientConfig", "yaml.Unmarshal", "yaml.NewDecoder",
+	}
+	// reviewed says why a call is safe, by file.
+	reviewed := map[string]string{
+		"access/audit.go: bufio.NewReader":           "reads the daemon's response",
+		"access/role.go: yaml.NewDecoder":            "after compose.CheckAliases",
+		"buildcontext/context.go: os.Open":           "streamed, within the limits of a context",
+		"compose/encrypted/encrypted.go: io.ReadAll": "decrypts what is in memory",
+		"compose/encrypted/yaml.go: yaml.NewDecoder": "refuses aliases",
+		"compose/portable.go: yaml.Unmarshal":        "reads its own output",
+		"compose/size.go: yaml.NewDecoder":           "measures aliases",
+		"compose/source.go: yaml.NewDecoder":         "measures aliases",
+		"compose/write.go: yaml.Unmarshal":           "reads its own output",
+		"console/deploy.go: io.ReadAll":              "a part of a limited request",
+		"dockersocket.go: os.ReadFile":               "a file that shoal wrote",
+		"login/dockerfiles.go: os.ReadFile":          "Docker's own configuration",
+		"login/login.go: os.ReadFile":                "files that shoal wrote",
+		"swarm/backupseal.go: os.Open":               "streamed",
+		"swarmimport/journal.go: os.ReadFile":        "a file that shoal wrote",
+		"swarmimport/secrets.go: os.ReadFile":        "secrets that Docker has mounted",
+		"stack/build.go: os.Open":                    "read through io.LimitReader",
+	}
+	found := 0
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		for n := range ast.Preorder(file) {
+			name, args := calledFunction(n)
+			if !slices.Contains(unlimited, name) {
+				continue
+			}
+			found++
+			if inner, _ := calledFunction(args[0]); inner == "io.LimitReader" {
+				continue
+			}
+			if call := filepath.ToSlash(path) + ": " + name; reviewed[call] == "" {
+				t.Errorf("%s has no size limit: use package bounded, or compose.CheckAliases for YAML, or list the call here with a reason", call)
+			}
+		}
+		return nil
+	})
+	if err != nil || found == 0 {
+		t.Fatalf("found %d calls: %v", found, err)
+	}
+}
+
+// calledFunction returns the name, such as os.Open, and the arguments of a call; "" for other nodes.
+func calledFunction(n ast.Node) (string, []ast.Expr) {
+	call, ok := n.(*ast.CallExpr)
+	if !ok {
+		return "", nil
+	}
+	return types.ExprString(call.Fun), call.Args
+}
