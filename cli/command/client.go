@@ -261,6 +261,9 @@ func (c *CLI) Explain(err error) string {
 	if errors.As(err, &usage) || !client.IsErrConnectionFailed(err) {
 		return err.Error()
 	}
+	if why := tlsRefusal(err); why != "" {
+		return fmt.Sprintf("the shoal daemon at %s refused the connection: %s", c.Host(), why)
+	}
 	if strings.Contains(err.Error(), "Is the docker daemon running?") {
 		err = errors.New("nothing answers there; managers do if their daemon was started with --api-addr")
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/docker/docker/client"
 
@@ -32,4 +33,18 @@ func certClient(files [3]string) (*http.Client, error) {
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{pair}}
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: config}, CheckRedirect: client.CheckRedirect}, nil
+}
+
+// tlsRefusal explains why a manager has ended the TLS handshake; "" if the error is another one. A TLS alert cannot
+// carry a reason, and Docker's client keeps only its text.
+func tlsRefusal(err error) string {
+	switch text := err.Error(); {
+	case strings.Contains(text, "remote error: tls: certificate required"):
+		return `it requires a client certificate, because the cluster has no tokens. If you used a token, it was removed. ` +
+			`Ask an administrator for "shoal token create" or "shoal client-cert"`
+	case strings.Contains(text, "remote error: tls: bad certificate"):
+		return `your client certificate has expired or is not from the cluster's current CA, or your token was removed. ` +
+			`Ask an administrator for "shoal client-cert" or "shoal token create"`
+	}
+	return ""
 }

@@ -69,7 +69,7 @@ func grantOfRole(v *store.View, t *api.Token) (*access.Grant, error) {
 	if r == nil {
 		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("role %s of token %s does not exist any more", t.Role, t.Name))
 	}
-	who := fmt.Sprintf("token %s (role %s", t.Name, t.Role)
+	who := fmt.Sprintf("%s %s (role %s", credentialKind(t), t.Name, t.Role)
 	if len(t.Stacks) > 0 {
 		who += " in stack " + strings.Join(t.Stacks, ", ")
 	}

@@ -35,6 +35,8 @@ type caller struct {
 	way way
 	// welcome is called once a client without a certificate has shown a valid token.
 	welcome func()
+	// refusal is the response to every request of a client whose certificate was removed.
+	refusal error
 }
 
 type callerKey struct{}
@@ -70,6 +72,9 @@ func identify(ctx context.Context, conn net.Conn) context.Context {
 		if under, ok := conn.NetConn().(*clientConn); ok {
 			c := caller{welcome: under.liftLimits}
 			c.Node = hostname()
+			if under.removed != nil {
+				c.refusal = errdefs.ErrUnauthenticated.WithMessage(under.removed.Error() + `: ask an administrator for another ("shoal client-cert")`)
+			}
 			return withCaller(ctx, c)
 		}
 	}

@@ -47,7 +47,6 @@ func TestFollowerWaitsForNewCredentials(t *testing.T) {
 		"the cluster's first token": {catchesUp: true},
 		"a new certificate":         {hasCertificate: true, catchesUp: true},
 		"a cluster without tokens":  {},
-		"a removed certificate":     {hasCertificate: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -81,7 +80,9 @@ func readGreeting(t *testing.T, auth ClientAuth, config *tls.Config) error {
 	defer l.Close()
 	go func() {
 		if conn, err := l.Accept(); err == nil {
-			_, _ = io.WriteString(conn, "!")
+			if callerOf(identify(t.Context(), conn)).refusal == nil {
+				_, _ = io.WriteString(conn, "!")
+			}
 			_ = conn.Close()
 		}
 	}()

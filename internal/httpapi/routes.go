@@ -281,6 +281,9 @@ func (s *server) table() routes.Table[who, where, handler] {
 func (s *server) dispatch(w http.ResponseWriter, hr *http.Request) (err error) {
 	r := &request{Request: hr}
 	defer func() { s.noteRefusal(r.Request, err) }()
+	if refusal := callerOf(hr.Context()).refusal; refusal != nil {
+		return refusal
+	}
 	var path string
 	r.version, path, r.explicit = splitVersion(hr.URL.Path)
 	r.version = forwardedVersion(hr, r.version)

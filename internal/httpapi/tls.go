@@ -15,8 +15,9 @@ import (
 )
 
 // The API over the network is only for clients with a certificate of the cluster, or with a
-// token once there are any. Others cannot send a request: the TLS handshake happens here, with
-// limits on time and number, before the HTTP server gets the connection.
+// token once there are any. Others cannot send a request, except to learn that their certificate was
+// removed: the TLS handshake happens here, with limits on time and number, before the HTTP server
+// gets the connection.
 
 // ClientAuth authenticates API clients on the network. It works while this node is a
 // manager.
@@ -81,7 +82,10 @@ func asRemote(h http.Handler, g ClientAuth) http.Handler {
 		}
 		c := callerOf(r.Context())
 		c.way, c.From = overNetwork, clientAddr(r)
-		if len(chain) == 0 && g.TakesTokens() {
+		if c.refusal != nil {
+			w.Header().Set("Connection", "close")
+		}
+		if c.refusal != nil || len(chain) == 0 && g.TakesTokens() { // the caller stays unauthenticated
 			h.ServeHTTP(w, r.WithContext(withCaller(r.Context(), c)))
 			return
 		}

@@ -44,7 +44,10 @@ type clientConn struct {
 	listener *tlsListener
 	tls      *tls.Conn
 	place    connlimit.Place // until the client is authenticated
-	expiry   *time.Timer     // closes the connection unless the client authenticates
+	// removed is set if the cluster has signed the client's certificate, and removed it since. The client
+	// stays unauthenticated, and is told so in response to its first request.
+	removed error
+	expiry  *time.Timer // closes the connection unless the client authenticates
 }
 
 // recheckInterval is how often the certificates of open connections are verified again.
@@ -78,7 +81,14 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 		}
 		// Not verified by the library, which would need the roots when the daemon
 		// starts.
-		config.VerifyConnection = func(cs tls.ConnectionState) error { return l.admit(hello.Context(), cs.PeerCertificates) }
+		config.VerifyConnection = func(cs tls.ConnectionState) error {
+			err := l.admit(hello.Context(), cs.PeerCertificates)
+			if c, ok := hello.Conn.(*clientConn); ok && errors.As(err, new(*clusterapi.UnknownCertificateError)) {
+				c.removed = err
+				return hello.Context().Err()
+			}
+			return err
+		}
 		return config, nil
 	}
 	l.tasks.Go(l.accept)
@@ -149,7 +159,7 @@ func (l *tlsListener) handshake(ctx context.Context, conn net.Conn, place connli
 	c.expiry = time.AfterFunc(unauthLifetime, func() { _ = conn.Close() })
 	c.tls = tls.Server(c, l.config)
 	err := c.tls.HandshakeContext(ctx)
-	if err != nil || len(c.tls.ConnectionState().PeerCertificates) > 0 {
+	if err != nil || len(c.tls.ConnectionState().PeerCertificates) > 0 && c.removed == nil {
 		c.liftLimits()
 	}
 	if err != nil {
@@ -189,6 +199,9 @@ func (l *tlsListener) recheck(every time.Duration) {
 			chain := c.tls.ConnectionState().PeerCertificates
 			if len(chain) == 0 {
 				continue // each request has a token
+			}
+			if c.removed != nil {
+				continue // it ends after its first response, or when it expires
 			}
 			if _, err := l.auth.VerifyClient(chain); err != nil {
 				l.log.Info("connection closed: the client's certificate is no longer valid", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
