@@ -40,6 +40,7 @@ type exchange struct {
 	control *http.ResponseController
 	from    net.Addr
 	http1   bool
+	expects bool // the request has the header Expect
 	start   time.Time
 	cancel  context.CancelFunc
 	place   Place
@@ -48,6 +49,7 @@ type exchange struct {
 	body     io.Reader
 	length   int64 // -1 if unknown
 	received int64
+	asked    bool // a read has begun, so net/http has sent "100 Continue" if the client expects it
 
 	mu        sync.Mutex
 	deadline  time.Time // of the read in progress; zero if there is none
@@ -67,6 +69,7 @@ func (q *requests) begin(w http.ResponseWriter, r *http.Request) (*exchange, *ht
 		control:        http.NewResponseController(w),
 		from:           q.from(r),
 		http1:          r.ProtoMajor == 1,
+		expects:        r.Header.Get("Expect") != "",
 		start:          time.Now(),
 		cancel:         cancel,
 		body:           r.Body,
@@ -109,6 +112,7 @@ func (x *exchange) readBody(p []byte) (int, error) {
 		return 0, err
 	}
 	defer x.endRead()
+	x.asked = true
 	n, err := x.body.Read(p)
 	before := x.received
 	x.received += int64(n)
@@ -262,7 +266,14 @@ func (x *exchange) end() {
 	// If net/http had to interrupt the read, it would remove the deadline, and then wait for the rest of the body.
 	x.reading.Lock()
 	defer x.reading.Unlock()
-	if unfinished && x.http1 {
-		_ = x.control.SetReadDeadline(time.Now().Add(lingerTime))
+	if !unfinished || !x.http1 {
+		return
+	}
+	_ = x.control.SetReadDeadline(time.Now().Add(lingerTime))
+	if x.expects && x.asked {
+		// net/http gives a client that is still sending time to read the response, but not after "100 Continue".
+		_ = x.control.SetWriteDeadline(time.Now().Add(x.of.limits.WriteTime))
+		_ = x.control.Flush()
+		_, _ = io.Copy(io.Discard, x.body)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -279,4 +281,36 @@ func TestListenerDropsIdleConnections(t *testing.T) {
 	if n := s.Listener.(*listener).limiter.Len(); n != 2 {
 		t.Errorf("%d connections are open, want 2", n)
 	}
+}
+
+// TestRefusalAfterContinue: a client that sends its whole body before it reads the response is not reset.
+func TestRefusalAfterContinue(t *testing.T) {
+	s := newSite(t, false, patient(4, 4), func(w http.ResponseWriter, r *http.Request) {
+		_, _ = r.Body.Read(make([]byte, 1))
+		http.Error(w, "too large", http.StatusRequestEntityTooLarge)
+	})
+	body := strings.NewReader("abc")
+	r := httptest.NewRequest(http.MethodPost, "/", body)
+	r.Header.Set("Expect", "100-continue")
+	w := httptest.NewRecorder()
+	s.Config.Handler.ServeHTTP(w, r)
+	if w.Code != http.StatusRequestEntityTooLarge || !w.Flushed || body.Len() > 0 {
+		t.Errorf("status %d, flushed: %v, %d bytes unread", w.Code, w.Flushed, body.Len())
+	}
+}
+
+// TestEarlySuccessThroughProxy: the response ends although the client has not finished its body.
+func TestEarlySuccessThroughProxy(t *testing.T) {
+	bothVersions(t, func(t *testing.T, http2 bool) {
+		behind := newSite(t, false, patient(4, 4), func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "done") })
+		target, err := url.Parse(behind.URL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := newSite(t, http2, patient(4, 4), httputil.NewSingleHostReverseProxy(target).ServeHTTP)
+		_, result := s.upload("192.0.2.1")
+		if got := <-result; got != "200 done" {
+			t.Errorf("got %q", got)
+		}
+	})
 }

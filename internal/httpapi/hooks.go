@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -77,6 +78,10 @@ func verifyCall(w http.ResponseWriter, r *request, h *api.Hook) error {
 	_ = connection.SetReadDeadline(time.Now().Add(callTime)) // not all connections have one
 	r.Body = http.MaxBytesReader(w, r.Body, maxCall)
 	err := hookapi.Verify(r.Request, h.Secret, time.Now())
+	if err == nil {
+		// Only a signature needs the body, but some clients hang if a call succeeds before they have sent all of it.
+		_, err = io.Copy(io.Discard, r.Body)
+	}
 	if errors.As(err, new(*http.MaxBytesError)) {
 		return errCallTooLarge{}
 	}
@@ -90,7 +95,7 @@ func verifyCall(w http.ResponseWriter, r *request, h *api.Hook) error {
 	return nil
 }
 
-// errCallTooLarge is the error of a signed call whose body exceeds maxCall.
+// errCallTooLarge is the error of a call whose body exceeds maxCall.
 type errCallTooLarge struct{}
 
 func (errCallTooLarge) Error() string {

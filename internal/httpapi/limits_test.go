@@ -42,6 +42,10 @@ func TestHookCallTooLarge(t *testing.T) {
 			t.Errorf("%d bytes: %d %s", size, w.Code, w.Body)
 		}
 	}
+	status, _, body := h.call(http.MethodPost, api.HookPath("id")+"?token=right", strings.Repeat("x", maxCall+1))
+	if status != http.StatusRequestEntityTooLarge {
+		t.Errorf("with the secret in place of a signature: %d %s", status, body)
+	}
 }
 
 // TestIdleClientsDoNotBlockPublicPort: more idle connections than the limit keep no scraper out.

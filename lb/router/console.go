@@ -53,6 +53,7 @@ func toDaemon(dir directory) http.Handler {
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host = "http", "daemon"
 			p.Out.Host = p.In.Host
+			p.Out.Header.Del("Expect") // this server answers it; the daemon's would close too early after a refusal
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, _ error) {
 			w.Header().Set("Cache-Control", "no-store")
