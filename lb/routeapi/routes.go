@@ -113,6 +113,18 @@ func mayClash(c *control.Control, v *store.View, s *api.Service) bool {
 
 func onHostNetwork(s *swarm.ServiceSpec) bool { return len(api.PredefinedOf(&s.TaskTemplate)) > 0 }
 
+// firstRouted returns a service with the label api.HTTPLabel, other than the one of an ID; nil if there is none. It
+// chooses by name, so that a dry run names the same service as the request, although new services get other IDs.
+func firstRouted(v *store.View, exceptID string) (first *api.Service) {
+	for s := range v.Services.All() {
+		host := s.Spec.Labels[api.HTTPLabel]
+		if s.ID != exceptID && host != "" && host != api.HTTPTraefik && (first == nil || s.Spec.Name < first.Spec.Name) {
+			first = s
+		}
+	}
+	return first
+}
+
 // CheckFree refuses routes and ports that would take requests away from a service that gets them
 // now.
 func CheckFree(c *control.Control, v *store.View, s, old *api.Service) error {
@@ -120,11 +132,10 @@ func CheckFree(c *control.Control, v *store.View, s, old *api.Service) error {
 		if host := consoleOf(v); host != "" {
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("ports 80 and 443 serve the console of this swarm, %s: publish another port, or turn the console off first (shoal swarm update --ui \"\")", host))
 		}
-		for o := range v.Services.All() {
-			if host := o.Spec.Labels[api.HTTPLabel]; o.ID != s.ID && host != "" && host != api.HTTPTraefik {
-				return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-					"ports 80 and 443 serve the HTTP routes of this swarm, such as %s of service %s: publish another port, or remove the label %s from all services first", host, o.Spec.Name, api.HTTPLabel))
-			}
+		if o := firstRouted(v, s.ID); o != nil {
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+				"ports 80 and 443 serve the HTTP routes of this swarm, such as %s of service %s: publish another port, or remove the label %s from all services first",
+				o.Spec.Labels[api.HTTPLabel], o.Spec.Name, api.HTTPLabel))
 		}
 	}
 	labels := api.HTTPLabels(s.Spec.Labels)
