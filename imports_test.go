@@ -31,6 +31,7 @@ var parts = []struct {
 	{"internal/outbound", nil, "a leaf: it only checks addresses"},
 	{"internal/retryafter", nil, "a leaf: it only reads an HTTP header"},
 	{"internal/routes", nil, "a leaf: it only matches paths"},
+	{"internal/secret", nil, "a leaf: it only keeps secrets out of text"},
 	{"internal/visible", nil, "a leaf: it only escapes text"},
 	{"internal/sockets", nil, "a leaf: it only opens sockets"},
 	{"network/netkit", nil, "a leaf: it only configures the kernel's network"},
@@ -87,7 +88,7 @@ var parts = []struct {
 	{"cli", []string{"internal/access", "cli/compose", "internal/doctor", "internal/policy/report", "internal/nearest", "internal/build", "service/autoscale", "service/quota", engine}, "the command line is an ordinary API client"},
 }
 
-var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/bounded", "internal/connlimit", "internal/leanjson", "internal/link", "internal/notify", "internal/outbound", "internal/retryafter", "internal/routes", "internal/spool", "internal/visible"}
+var leaves = []string{"internal/api", "internal/atomicfile", "internal/backup", "internal/bounded", "internal/connlimit", "internal/leanjson", "internal/link", "internal/notify", "internal/outbound", "internal/retryafter", "internal/routes", "internal/secret", "internal/secret/redact", "internal/spool", "internal/visible"}
 
 const (
 	module = "shoal/"

@@ -174,10 +174,7 @@ func newLogger(level string) (*zap.Logger, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--log-level %q: use debug, info, warn or error", level)
 	}
-	enc := zap.NewProductionEncoderConfig()
-	enc.EncodeTime = zapcore.ISO8601TimeEncoder
-	enc.EncodeLevel = zapcore.CapitalLevelEncoder
-	return zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.Lock(os.Stderr), l)), nil
+	return zap.New(zapcore.NewCore(logEncoder(), zapcore.Lock(os.Stderr), l)), nil
 }
 
 // runDir returns a directory in memory, such as that for the secrets and configs of this daemon's

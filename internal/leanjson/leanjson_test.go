@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 type inner struct{ Hidden, Shown string }
@@ -30,6 +31,9 @@ type usual struct {
 	Structs map[string]inner `json:",omitzero"`
 	Lists   [][]*inner
 	Port    netip.AddrPort
+	Text    secret.Value
+	Maybe   secret.Value `json:",omitzero"`
+	Keys    []secret.Bytes
 }
 
 type (
@@ -98,6 +102,10 @@ func fill(r *rand.Rand, v reflect.Value) {
 		special = netip.MustParsePrefix(oneOf(r, "10.0.0.1/8", "::/0"))
 	case reflect.TypeFor[netip.AddrPort]():
 		special = netip.MustParseAddrPort("[::1]:80")
+	case reflect.TypeFor[secret.Value]():
+		special = secret.New(oneOf(r, "a", "null", `"}\`, "<→\u2028>"))
+	case reflect.TypeFor[secret.Bytes]():
+		special = secret.NewBytes(oneOf(r, []byte{}, []byte{0, 255}))
 	}
 	switch k := v.Kind(); {
 	case special != nil:

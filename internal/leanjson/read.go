@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"reflect"
 	"strconv"
+
+	"shoal/internal/secret"
 )
 
 // reader decodes JSON without spaces into zero values. Its methods return false if they cannot.
@@ -36,7 +38,7 @@ func (r *reader) take(n int) (text []byte) {
 }
 
 func (r *reader) value(s *shape, v reflect.Value) bool {
-	if (s.elem != nil || s.form == asBytes) && r.word("null") {
+	if (s.elem != nil || s.form == asBytes || s.form == asSecretBytes) && r.word("null") {
 		return true
 	}
 	switch s.form {
@@ -59,10 +61,17 @@ func (r *reader) value(s *shape, v reflect.Value) bool {
 		v.SetString(text)
 		return ok
 	case asBytes:
-		text, ok := r.plainString()
-		data, err := base64.StdEncoding.AppendDecode([]byte{}, text)
+		data, ok := r.bytes()
 		v.SetBytes(data)
-		return ok && err == nil
+		return ok
+	case asSecret:
+		text, ok := r.string()
+		*v.Addr().Interface().(*secret.Value) = secret.New(text)
+		return ok
+	case asSecretBytes:
+		data, ok := r.bytes()
+		*v.Addr().Interface().(*secret.Bytes) = secret.NewBytes(data)
+		return ok
 	case asTime, asText:
 		text, ok := r.plainString()
 		return ok && v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(text) == nil
@@ -105,6 +114,12 @@ func (r *reader) plainString() ([]byte, bool) {
 		return nil, false
 	}
 	return r.take(end + 1)[1:end], true
+}
+
+func (r *reader) bytes() ([]byte, bool) {
+	text, ok := r.plainString()
+	data, err := base64.StdEncoding.AppendDecode([]byte{}, text)
+	return data, ok && err == nil
 }
 
 func (r *reader) string() (string, bool) {

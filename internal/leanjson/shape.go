@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"shoal/internal/secret"
 )
 
 // form is how a type is written.
@@ -23,6 +25,8 @@ const (
 	asFloat
 	asString
 	asBytes
+	asSecret
+	asSecretBytes
 	asTime
 	asText
 	asPointer
@@ -68,6 +72,10 @@ func describe(t reflect.Type, outer []reflect.Type) *shape {
 		return &shape{form: asText}
 	case reflect.TypeFor[[]byte]():
 		return &shape{form: asBytes}
+	case reflect.TypeFor[secret.Value]():
+		return &shape{form: asSecret}
+	case reflect.TypeFor[secret.Bytes]():
+		return &shape{form: asSecretBytes}
 	}
 	if ownFormat(t) || slices.Contains(outer, t) {
 		return &shape{}
@@ -147,7 +155,8 @@ func usualName(name string) bool {
 func usualOption(option string, t reflect.Type) bool {
 	if option == "omitzero" { // a type may have its own idea of zero
 		zeroer := reflect.TypeFor[interface{ IsZero() bool }]()
-		return t == reflect.TypeFor[time.Time]() || !t.Implements(zeroer) && !reflect.PointerTo(t).Implements(zeroer)
+		known := []reflect.Type{reflect.TypeFor[time.Time](), reflect.TypeFor[secret.Value](), reflect.TypeFor[secret.Bytes]()}
+		return slices.Contains(known, t) || !t.Implements(zeroer) && !reflect.PointerTo(t).Implements(zeroer)
 	}
 	return option == "" || option == "omitempty"
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"shoal/internal/secret"
 )
 
 // writer appends JSON. Its methods return false if they cannot.
@@ -25,7 +27,7 @@ func (w *writer) end(bracket byte) {
 }
 
 func (w *writer) value(s *shape, v reflect.Value) bool {
-	if (s.elem != nil || s.form == asBytes) && v.IsNil() {
+	if s.elem != nil && v.IsNil() {
 		w.add("null")
 		return true
 	}
@@ -43,8 +45,13 @@ func (w *writer) value(s *shape, v reflect.Value) bool {
 	case asString:
 		w.out = AppendString(w.out, v.String())
 	case asBytes:
-		w.add(`"`)
-		w.out = append(base64.StdEncoding.AppendEncode(w.out, v.Bytes()), '"')
+		w.bytes(v.Bytes())
+	case asSecret:
+		text, _ := reflect.TypeAssert[secret.Value](v)
+		w.out = AppendString(w.out, text.Reveal())
+	case asSecretBytes:
+		data, _ := reflect.TypeAssert[secret.Bytes](v)
+		w.bytes(data.Reveal())
 	case asTime, asText:
 		return w.text(v)
 	case asPointer:
@@ -59,6 +66,15 @@ func (w *writer) value(s *shape, v reflect.Value) bool {
 		return false
 	}
 	return true
+}
+
+func (w *writer) bytes(data []byte) {
+	if data == nil {
+		w.add("null")
+		return
+	}
+	w.add(`"`)
+	w.out = append(base64.StdEncoding.AppendEncode(w.out, data), '"')
 }
 
 // AppendString appends a string as json.Marshal writes it.

@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"strings"
 	"time"
+
+	"shoal/internal/secret"
 )
 
 // value is a value to encode. empty returns a new one to decode into; it is nil
@@ -97,6 +99,10 @@ func special(v reflect.Value, name string) bool {
 		x = netip.PrefixFrom(address, 24)
 	case netip.AddrPort:
 		x = netip.AddrPortFrom(address, uint16(n))
+	case secret.Value:
+		x = secret.New(name)
+	case secret.Bytes:
+		x = secret.NewBytes([]byte(name))
 	case json.RawMessage:
 		x = json.RawMessage(fmt.Sprintf("%q", name))
 	default:
