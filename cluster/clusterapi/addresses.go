@@ -50,7 +50,7 @@ func holds(n *api.Node, a netip.Addr) (held bool, problem string) {
 	if i < 0 {
 		return false, "" // about to take it
 	}
-	return n.HeldAddrs[i].Problem == "", n.HeldAddrs[i].Problem
+	return n.HeldAddrs[i].Problem == "", n.HeldAddrs[i].PublicProblem()
 }
 
 // checkAddresses refuses new floating addresses that something else has, or that no node can hold.

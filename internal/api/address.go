@@ -160,3 +160,22 @@ type AddressStatus struct {
 	Held        bool     // the node has it
 	Problem     string   `json:",omitempty"` // why no node has it
 }
+
+// AddressCommandProblem returns the problem of a floating address whose command has failed, such as with "exit status 3".
+func AddressCommandProblem(failure string) string {
+	return "the address command failed (" + failure + "): its output is in the log of the daemon on that node"
+}
+
+// PublicProblem returns the problem without the output of an address command. Nodes of earlier releases report a
+// failed command as "/PATH: exit status N: OUTPUT".
+func (h HeldAddr) PublicProblem() string {
+	if !strings.HasPrefix(h.Problem, "/") {
+		return h.Problem
+	}
+	_, rest, _ := strings.Cut(h.Problem, ": ")
+	failure, _, _ := strings.Cut(rest, ": ")
+	if !strings.HasPrefix(failure, "exit status ") {
+		failure = "no exit status"
+	}
+	return AddressCommandProblem(failure)
+}

@@ -3,13 +3,13 @@ package floating
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"time"
 
 	"go.uber.org/zap"
 
+	"shoal/internal/api"
 	"shoal/internal/notify"
 )
 
@@ -26,7 +26,7 @@ func (a *address) tell(ctx context.Context, on iface) {
 		a.holder.report(a.prefix.Addr(), func(p *problems) { p.command = text })
 	}
 	for pause := minCommandPause; ; pause = min(2*pause, maxCommandPause) {
-		err := a.command(ctx, on)
+		output, err := a.command(ctx, on)
 		if ctx.Err() != nil {
 			return
 		}
@@ -34,15 +34,17 @@ func (a *address) tell(ctx context.Context, on iface) {
 			report("")
 			return
 		}
-		a.log.Error("the command for addresses failed; repeating it", zap.Error(err), zap.Duration("pause", pause))
-		report(err.Error())
+		a.log.Error("the command for addresses failed; repeating it", zap.Error(err), zap.ByteString("output", output), zap.Duration("pause", pause))
+		report(api.AddressCommandProblem(err.Error()))
 		if !notify.Sleep(ctx, pause) {
 			return
 		}
 	}
 }
 
-func (a *address) command(ctx context.Context, on iface) error {
+// command runs the user's command once, and returns the end of its output. The output may have credentials of the cloud.
+// It belongs only in the daemon's log, whose readers can also read and change the command.
+func (a *address) command(ctx context.Context, on iface) (output []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTime)
 	defer cancel()
 	cfg := a.holder.cfg
@@ -51,10 +53,7 @@ func (a *address) command(ctx context.Context, on iface) error {
 		"SHOAL_ADDRESS="+a.prefix.String(), "SHOAL_INTERFACE="+on.name, "SHOAL_NODE_ID="+cfg.NodeID, "SHOAL_NODE="+cfg.Hostname)
 	cmd.WaitDelay = time.Second // for grandchildren that keep the output open
 	out, err := cmd.CombinedOutput()
-	if err == nil {
-		return nil
-	}
-	const most = 200 // bytes of the output, whose end usually has the reason
+	const most = 2000 // bytes of the output, whose end usually has the reason
 	out = bytes.TrimSpace(out)
-	return fmt.Errorf("%s: %w: %s", cfg.Command, err, bytes.ToValidUTF8(out[max(0, len(out)-most):], nil))
+	return bytes.ToValidUTF8(out[max(0, len(out)-most):], nil), err
 }

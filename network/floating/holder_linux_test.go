@@ -226,7 +226,10 @@ echo "$SHOAL_ADDRESS $SHOAL_NODE $SHOAL_NODE_ID $SHOAL_INTERFACE" >>` + dir + `/
 	}
 	h.start()
 	h.want(a)
-	eventually(t, "the failure is reported", func() bool { return h.says(a, "no credentials") })
+	eventually(t, "the failure is reported", func() bool { return h.says(a, api.AddressCommandProblem("exit status 3")) })
+	if h.says(a, "no credentials") {
+		t.Error("the output of the command is reported to the managers")
+	}
 	eventually(t, "the second run succeeds", func() bool { return h.says(a, "") })
 	log, err := os.ReadFile(filepath.Join(dir, "log"))
 	if want := strings.Repeat("192.0.2.10/24 name id eth0\n", 2); err != nil || string(log) != want {
