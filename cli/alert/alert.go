@@ -14,6 +14,7 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/format"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 const base = "/shoal/receivers"
@@ -47,7 +48,7 @@ func Commands() []command.Spec {
 
 func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 	r := api.ReceiverRequest{NoTest: in.Bool("no-test"), ReceiverSpec: api.ReceiverSpec{
-		Type: api.ReceiverType(strings.ToLower(in.Args[0])), URL: strings.TrimSpace(in.Args[1]),
+		Type: api.ReceiverType(strings.ToLower(in.Args[0])), URL: secret.New(strings.TrimSpace(in.Args[1])),
 		Name: in.Text("name"), Title: in.Text("title"), To: in.List("to"), From: in.Text("from"),
 	}}
 	r.Every = flags.Get[time.Duration](in.Set, "every")
@@ -63,11 +64,12 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if path == "-" {
 			read = cli.ReadFrom
 		}
-		secret, err := read(path)
+		text, err := read(path)
 		if err != nil {
 			return fmt.Errorf("--secret-file: %w", err)
 		}
-		if r.Secret = strings.TrimRight(string(secret), "\r\n"); r.Secret == "" {
+		r.Secret = secret.New(strings.TrimRight(string(text), "\r\n"))
+		if r.Secret.IsZero() {
 			return fmt.Errorf("--secret-file %s is empty", path)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"unicode/utf16"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 const markup = "``` @everyone <@&1> <at>all</at> [x](https://a.test) {{{DATE(2026-03-01T09:00:00Z)}} **b**"
@@ -38,7 +39,7 @@ func received(t *testing.T, kind api.ReceiverType, m api.AlertMessage) (to *url.
 		w.WriteHeader(http.StatusAccepted)
 	}))
 	defer server.Close()
-	if err := send(t.Context(), api.ReceiverSpec{Type: kind, URL: server.URL + "/hook?thread_id=7", Title: "`prod`"}, m); err != nil {
+	if err := send(t.Context(), api.ReceiverSpec{Type: kind, URL: secret.New(server.URL + "/hook?thread_id=7"), Title: "`prod`"}, m); err != nil {
 		t.Fatal(err)
 	}
 	return to, body

@@ -69,7 +69,8 @@ func (w Watcher) try(ctx context.Context, r *api.Receiver, a attempt, backoffs m
 	// A status such as 403 can mean a revoked token, or a filter that dislikes this text. If the
 	// receiver accepts a note, the text was the cause, and the note has taken the message's place.
 	answer, answered := errors.AsType[*statusError](err)
-	if answered && answer.isPermanent() && backoffs[onlyRecipient].failures+1 >= probeAfter && !isNote(m) {
+	mayBeFilter := answered && answer.isPermanent() && !errors.As(err, new(contentError))
+	if mayBeFilter && backoffs[onlyRecipient].failures+1 >= probeAfter && !isNote(m) {
 		if w.send(ctx, r.ReceiverSpec, noteFor(m)) == nil {
 			w.Control.Log.Warn("a receiver of alerts refused the content of a message", zap.String("receiver", r.Name), zap.Error(err))
 			err = nil

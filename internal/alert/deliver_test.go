@@ -15,6 +15,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 // outside is a cluster in simulated time with one receiver, whose answers the test decides.
@@ -132,18 +133,18 @@ func (o *outside) wantStatus(waiting int, partial bool, problem string) {
 const ann, bob = "ann@a.test", "bob@a.test"
 
 func mailToBoth() api.ReceiverSpec {
-	return api.ReceiverSpec{Type: api.ReceiverEmail, URL: "smtp://127.0.0.1:9", From: "shoal@a.test", To: []string{"Ann <" + ann + ">", bob}}
+	return api.ReceiverSpec{Type: api.ReceiverEmail, URL: secret.New("smtp://127.0.0.1:9"), From: "shoal@a.test", To: []string{"Ann <" + ann + ">", bob}}
 }
 
 func webhook() api.ReceiverSpec {
-	return api.ReceiverSpec{Type: api.ReceiverWebhook, URL: "http://127.0.0.1:9"}
+	return api.ReceiverSpec{Type: api.ReceiverWebhook, URL: secret.New("http://127.0.0.1:9")}
 }
 
 func TestClosedMailbox(t *testing.T) {
 	withReceiver(t, mailToBoth(), func(o *outside) {
 		o.refuse(map[string]int{ann: 550})
 		o.fail("a", "b")
-		o.wantStatus(0, true, "recipient ann@a.test is refused: 550 no")
+		o.wantStatus(0, true, "recipient ann@a.test is refused: 550")
 		o.refuse(nil)
 		o.fail("c")
 		o.wantInbox(ann, "c")
@@ -161,7 +162,7 @@ func TestFullMailbox(t *testing.T) {
 		o.wait(time.Hour)
 		o.fail("b")
 		o.wantInbox(bob, "a", "b")
-		o.wantStatus(2, true, "recipient ann@a.test is refused: 452 no")
+		o.wantStatus(2, true, "recipient ann@a.test is refused: 452")
 		o.depose()
 		o.lead()
 		o.wait(time.Hour)
@@ -189,7 +190,7 @@ func TestRelayDeniedLosesNothing(t *testing.T) {
 	withReceiver(t, mailToBoth(), func(o *outside) {
 		o.refuse(map[string]int{ann: 554, bob: 554})
 		o.fail("a", "b")
-		o.wantStatus(2, false, "recipient ann@a.test is refused: 554 no; recipient bob@a.test is refused: 554 no")
+		o.wantStatus(2, false, "recipient ann@a.test is refused: 554; recipient bob@a.test is refused: 554")
 		o.refuse(nil)
 		o.wait(lastRetry)
 		o.wantInbox(ann, "a", "b")

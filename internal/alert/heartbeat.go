@@ -59,6 +59,7 @@ func (w Watcher) sendHeartbeat(ctx context.Context, r *api.Receiver) error {
 	w.update(ctx, r.ID, func(r *api.Receiver) *api.Receiver {
 		hadProblem = r.Problem != ""
 		next := api.Clone(r)
+		next.ProblemIsPublic = err != nil
 		if err != nil {
 			next.Problem = err.Error()
 			return next
@@ -82,8 +83,8 @@ func ping(ctx context.Context, r api.ReceiverSpec, to *url.URL) error {
 	req.Close = true
 	req.Header.Set("User-Agent", "shoal")
 	req.Header.Set("Cache-Control", "no-cache")
-	if r.Secret != "" {
-		req.Header.Set("Authorization", "Bearer "+r.Secret)
+	if !r.Secret.IsZero() {
+		req.Header.Set("Authorization", "Bearer "+r.Secret.Reveal())
 	}
 	answer, err := exchange(req)
 	if err != nil {

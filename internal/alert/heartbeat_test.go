@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 // quorum commits transactions unless it is lost.
@@ -30,7 +31,7 @@ func (q *quorum) Apply(_ context.Context, data []byte) error {
 }
 
 func TestHeartbeat(t *testing.T) {
-	withReceiver(t, api.ReceiverSpec{Type: api.ReceiverHeartbeat, URL: "http://127.0.0.1:9"}, func(o *outside) {
+	withReceiver(t, api.ReceiverSpec{Type: api.ReceiverHeartbeat, URL: secret.New("http://127.0.0.1:9")}, func(o *outside) {
 		o.depose()
 		q := &quorum{store: o.Store}
 		o.Store.Connect(q)
@@ -75,11 +76,11 @@ func TestPing(t *testing.T) {
 		}
 	}))
 	defer monitor.Close()
-	r := api.ReceiverSpec{Type: api.ReceiverHeartbeat, URL: monitor.URL + "/api/push/token?status=up&ping="}
+	r := api.ReceiverSpec{Type: api.ReceiverHeartbeat, URL: secret.New(monitor.URL + "/api/push/token?status=up&ping=")}
 	if err := send(t.Context(), r, api.AlertMessage{}); err != nil {
 		t.Error(err)
 	}
-	r.URL = monitor.URL + "/mistyped"
+	r.URL = secret.New(monitor.URL + "/mistyped")
 	if text := controltest.ErrorText(send(t.Context(), r, api.AlertMessage{})); !strings.Contains(text, "ignored the ping") {
 		t.Errorf("a mistyped URL: %q", text)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 // postfix behaves like Debian's mail server: it offers STARTTLS with a certificate that no client
@@ -98,7 +99,7 @@ func (p *postfix) take() (delivered []string, logins int) {
 }
 
 func (p *postfix) receiver(host string, to ...string) api.ReceiverSpec {
-	return api.ReceiverSpec{Type: api.ReceiverEmail, URL: "smtp://me@" + host + ":" + p.port, Secret: "pass", From: "shoal@a.test", To: to}
+	return api.ReceiverSpec{Type: api.ReceiverEmail, URL: secret.New("smtp://me@" + host + ":" + p.port), Secret: secret.New("pass"), From: "shoal@a.test", To: to}
 }
 
 func TestSelfSignedCertificate(t *testing.T) {
@@ -132,7 +133,10 @@ func TestRecipientsAreSeparate(t *testing.T) {
 	if delivered, _ := p.take(); !slices.Equal(delivered, []string{"a@a.test", "b@a.test"}) || len(refused) != 2 {
 		t.Errorf("delivered to %v, %v", delivered, err)
 	}
-	if text := controltest.ErrorText(err); !strings.Contains(text, `recipient gone@a.test is refused: 550 5.1.1 unknown\x1b`) {
+	if text := controltest.ErrorText(err); !strings.HasSuffix(text, "recipient gone@a.test is refused: 550 5.1.1") {
+		t.Error(text)
+	}
+	if text := withAnswer(err, p.receiver("127.0.0.1")); !strings.Contains(text, `5.1.1 unknown\x1b`) {
 		t.Error(text)
 	}
 

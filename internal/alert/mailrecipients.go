@@ -7,10 +7,9 @@ import (
 	"net/mail"
 	"net/smtp"
 	"net/textproto"
+	"regexp"
 	"slices"
 	"strings"
-
-	"shoal/internal/visible"
 )
 
 // replyClosing is the SMTP reply with which a server ends the connection, whatever the command was.
@@ -23,23 +22,26 @@ type refusedRecipients map[string]*textproto.Error
 func (r refusedRecipients) Error() string {
 	replies := map[string]string{}
 	for to, reply := range r {
-		replies[to] = replyText(reply)
+		replies[to] = replyCodes(reply)
 	}
 	return describeRefused(replies)
 }
 
+// describeRefused shows only the codes of replies. Earlier releases have stored their text too.
 func describeRefused(replies map[string]string) string {
 	var all []string
 	for _, to := range slices.Sorted(maps.Keys(replies)) {
-		all = append(all, fmt.Sprintf("recipient %s is refused: %s", to, replies[to]))
+		all = append(all, fmt.Sprintf("recipient %s is refused: %s", to, codesAtStart.FindString(replies[to])))
 	}
 	return strings.Join(all, "; ")
 }
 
-// replyText returns a server's reply as one line that is short enough to be stored.
-func replyText(reply *textproto.Error) string {
-	text := strings.Join(strings.Fields(reply.Msg), " ")
-	return fmt.Sprintf("%d %s", reply.Code, visible.Text(shorten(text, maxReason)))
+// codesAtStart matches the code of a reply, and its enhanced status code (RFC 3463) if it has one.
+var codesAtStart = regexp.MustCompile(`^\d{3}( [245]\.\d{1,3}\.\d{1,3}\b)?`)
+
+// replyCodes returns a server's reply without its text, such as "550 5.1.1".
+func replyCodes(reply *textproto.Error) string {
+	return codesAtStart.FindString(fmt.Sprintf("%03d %s", reply.Code, reply.Msg))
 }
 
 func isPermanentReply(reply *textproto.Error) bool { return reply.Code >= 500 }

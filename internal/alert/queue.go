@@ -84,6 +84,7 @@ func afterAttempt(r *api.Receiver, a attempt, err error, now time.Time) *api.Rec
 	if err != nil && !errors.As(err, new(refusedRecipients)) {
 		next.Problem = err.Error()
 	}
+	next.ProblemIsPublic = next.Problem != ""
 	if len(a.accepted(err)) > 0 {
 		next.SentAt = now.UTC()
 	}
@@ -104,7 +105,7 @@ func afterAttempt(r *api.Receiver, a attempt, err error, now time.Time) *api.Rec
 		// The receiver refuses the note as well, so the next message reports the loss.
 		next.Queue[i+1].Lost += r.Queue[i].Lost
 		next.Queue = slices.Delete(next.Queue, i, i+1)
-	case next.Problem == r.Problem && maps.Equal(next.Refused, r.Refused):
+	case next.Problem == r.Problem && next.ProblemIsPublic == r.ProblemIsPublic && maps.Equal(next.Refused, r.Refused):
 		return nil
 	}
 	return next
@@ -120,7 +121,7 @@ func refusedAfter(before map[string]string, a attempt, err error) map[string]str
 	}
 	refused, _ := errors.AsType[refusedRecipients](err)
 	for to, answer := range refused {
-		after[to] = replyText(answer)
+		after[to] = replyCodes(answer)
 	}
 	if len(after) == 0 {
 		return nil

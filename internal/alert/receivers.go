@@ -14,6 +14,8 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
+	"shoal/internal/secret/redact"
 )
 
 // These are the operations of the cluster's API on receivers.
@@ -71,7 +73,8 @@ func validate(r *api.ReceiverSpec) error {
 	if r.Type == api.ReceiverEmail {
 		schemes = []string{"smtp", "smtps"}
 	}
-	to, err := url.Parse(r.URL)
+	to, err := url.Parse(r.URL.Reveal())
+	texts := append([]string{r.URL.Reveal(), r.Secret.Reveal(), r.From, r.Title}, r.To...)
 	switch {
 	case !slices.Contains(types, r.Type):
 		return control.Invalid("type %q: must be %s", r.Type, api.OrList(types...))
@@ -79,13 +82,13 @@ func validate(r *api.ReceiverSpec) error {
 		return control.LongName(r.Name)
 	case !control.ServiceName.MatchString(r.Name):
 		return control.BadName(r.Name)
-	case len(r.To) > maxRecipients || slices.ContainsFunc(append([]string{r.URL, r.Secret, r.From, r.Title}, r.To...), func(s string) bool { return len(s) > maxText }):
+	case len(r.To) > maxRecipients || slices.ContainsFunc(texts, func(s string) bool { return len(s) > maxText }):
 		return control.Invalid("a receiver can have %d recipients, and each of its texts %d bytes", maxRecipients, maxText)
 	case len(r.Title) > control.MaxNameLen:
 		return control.Invalid("--title: must be %d characters or fewer", control.MaxNameLen)
 	case err != nil || !slices.Contains(schemes, to.Scheme) || to.Hostname() == "":
 		return control.Invalid("the URL of a receiver of type %s must be %s://HOST... or %s://HOST...", r.Type, schemes[0], schemes[1])
-	case strings.ContainsAny(r.Secret, "\r\n"):
+	case strings.ContainsAny(r.Secret.Reveal(), "\r\n"):
 		return control.Invalid("the secret has several lines: is it the right file?")
 	case r.Every != 0 && r.Type != api.ReceiverHeartbeat:
 		return control.Invalid("--every %s: only a receiver of type heartbeat has an interval", r.Every)
@@ -93,9 +96,9 @@ func validate(r *api.ReceiverSpec) error {
 		return validateMail(r, to)
 	case r.From != "" || len(r.To) > 0 && r.Type != api.ReceiverMatrix:
 		return control.Invalid("--from is for email, and --to for email and Matrix: the URL says where messages of type %s go", r.Type)
-	case r.Type == api.ReceiverSlack && r.Secret != "":
+	case r.Type == api.ReceiverSlack && !r.Secret.IsZero():
 		return control.Invalid("a webhook of Slack takes no secret: its URL is one")
-	case (r.Type == api.ReceiverDiscord || r.Type == api.ReceiverTeams) && r.Secret != "":
+	case (r.Type == api.ReceiverDiscord || r.Type == api.ReceiverTeams) && !r.Secret.IsZero():
 		return control.Invalid("--secret-file: a receiver of type %s takes no secret, because its URL contains the token", r.Type)
 	case r.Type == api.ReceiverHeartbeat:
 		return validateHeartbeat(r)
@@ -104,7 +107,7 @@ func validate(r *api.ReceiverSpec) error {
 	case r.Type != api.ReceiverMatrix:
 	case len(r.To) != 1 || !strings.HasPrefix(r.To[0], "!"):
 		return control.Invalid("--to: Matrix needs the ID of one room, such as '!abc:example.org', which its settings show; an address with # is none")
-	case r.Secret == "":
+	case r.Secret.IsZero():
 		return control.Invalid("Matrix needs the access token of a user in that room: give it with --secret-file")
 	}
 	return nil
@@ -123,8 +126,9 @@ func validateHeartbeat(r *api.ReceiverSpec) error {
 
 func validateMail(r *api.ReceiverSpec, to *url.URL) error {
 	if password, given := to.User.Password(); given {
-		r.Secret, to.User = cmp.Or(r.Secret, password), url.User(to.User.Username())
-		r.URL = to.String()
+		r.Secret = cmp.Or(r.Secret, secret.New(password))
+		to.User = url.User(to.User.Username())
+		r.URL = secret.New(to.String())
 	}
 	user := to.User.Username()
 	if strings.Contains(user, "@") {
@@ -135,7 +139,7 @@ func validateMail(r *api.ReceiverSpec, to *url.URL) error {
 		return control.Invalid("email needs --to")
 	case r.From == "":
 		return control.Invalid("email needs --from, the sender's address")
-	case (user == "") != (r.Secret == ""):
+	case (user == "") != r.Secret.IsZero():
 		return control.Invalid("to log in, the server needs both: a user, as in smtp://USER@HOST, and the password in --secret-file")
 	}
 	for _, text := range append([]string{r.From}, r.To...) {
@@ -148,7 +152,7 @@ func validateMail(r *api.ReceiverSpec, to *url.URL) error {
 
 func test(ctx context.Context, c *control.Control, r api.ReceiverSpec) error {
 	if err := send(ctx, r, api.AlertMessage{ID: api.NewID(), At: c.Now().UTC(), Test: true}); err != nil {
-		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("receiver %s has not accepted a test message from the leader: %v", r.Name, err))
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("receiver %s has not accepted a test message from the leader: %s", r.Name, withAnswer(err, r)))
 	}
 	return nil
 }
@@ -213,11 +217,14 @@ func In(v *store.View) []api.ReceiverSummary {
 func summary(r *api.Receiver) api.ReceiverSummary {
 	s := api.ReceiverSummary{Name: r.Name, Type: r.Type, To: r.To, Open: len(r.Open), Waiting: len(r.Queue), SentAt: r.SentAt, Problem: r.Problem}
 	s.Every = r.Every
+	if !r.ProblemIsPublic {
+		s.Problem = redact.StoredProblem(r.Problem)
+	}
 	if s.Problem == "" && len(r.Refused) > 0 {
 		s.Problem = describeRefused(r.Refused)
 		s.Partial = len(r.Refused) < len(recipientsOf(r.ReceiverSpec))
 	}
-	if to, err := url.Parse(r.URL); err == nil {
+	if to, err := url.Parse(r.URL.Reveal()); err == nil {
 		s.Host = to.Host
 	}
 	return s

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"shoal/internal/api"
+	"shoal/internal/secret/redact"
 )
 
 const (
@@ -26,23 +27,22 @@ const (
 	maxNtfy = 4096
 )
 
-// send delivers a message. Errors never have the receiver's URL, which may be its secret.
+// send delivers a message. Errors never have the receiver's URL, which may be its secret, nor text of its answer.
 func send(ctx context.Context, r api.ReceiverSpec, m api.AlertMessage) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	to, err := url.Parse(r.URL)
+	to, err := url.Parse(r.URL.Reveal())
 	if err != nil {
 		return errors.New("its URL cannot be read")
 	}
 	switch r.Type {
 	case api.ReceiverEmail:
-		err = sendMail(ctx, r, to, m)
+		err = withoutServerText(sendMail(ctx, r, to, m))
 	case api.ReceiverHeartbeat:
 		err = ping(ctx, r, to)
 	default:
 		err = post(ctx, r, to, m)
 	}
-	var withURL *url.Error
 	switch {
 	case errors.As(err, new(refusedRecipients)): // the others have the message, even if the time is up
 	case err != nil && ctx.Err() != nil:
@@ -50,8 +50,8 @@ func send(ctx context.Context, r api.ReceiverSpec, m api.AlertMessage) error {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		untrusted, _ := errors.AsType[*tls.CertificateVerificationError](err)
 		err = fmt.Errorf("%w: use the host name in the server's certificate, and add a private CA to the trusted certificates of all managers", untrusted)
-	case errors.As(err, &withURL):
-		err = withURL.Err
+	case errors.As(err, new(*url.Error)):
+		err = redact.ConnectionError(err)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", to.Host, err)
@@ -96,13 +96,13 @@ func request(ctx context.Context, r api.ReceiverSpec, to *url.URL, m api.AlertMe
 		header.Set("Idempotency-Key", m.ID)
 	}
 	switch {
-	case r.Secret == "":
+	case r.Secret.IsZero():
 	case r.Type == api.ReceiverWebhook:
-		mac := hmac.New(sha256.New, []byte(r.Secret))
+		mac := hmac.New(sha256.New, []byte(r.Secret.Reveal()))
 		mac.Write(body)
 		header.Set("Shoal-Signature", "sha256="+hex.EncodeToString(mac.Sum(nil)))
 	default:
-		header.Set("Authorization", "Bearer "+r.Secret)
+		header.Set("Authorization", "Bearer "+r.Secret.Reveal())
 	}
 	if err != nil {
 		return nil, err

@@ -27,6 +27,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 // hostile has text of others in all places.
@@ -50,18 +51,18 @@ func TestRequests(t *testing.T) {
 		_ = json.Unmarshal(body, &fields)
 		return fields
 	}
-	if text := sent(api.ReceiverSpec{Type: api.ReceiverSlack, URL: server.URL})["text"].(string); !strings.Contains(text, "&lt;!channel&gt;") || strings.ContainsAny(text, "<\x1b\r") {
+	if text := sent(api.ReceiverSpec{Type: api.ReceiverSlack, URL: secret.New(server.URL)})["text"].(string); !strings.Contains(text, "&lt;!channel&gt;") || strings.ContainsAny(text, "<\x1b\r") {
 		t.Errorf("Slack: %q", text)
 	}
-	fields := sent(api.ReceiverSpec{Type: api.ReceiverMatrix, URL: server.URL + "/", To: []string{"!a/b:example.org"}, Secret: "token"})
+	fields := sent(api.ReceiverSpec{Type: api.ReceiverMatrix, URL: secret.New(server.URL + "/"), To: []string{"!a/b:example.org"}, Secret: secret.New("token")})
 	if got.Method != "PUT" || got.RequestURI != "/_matrix/client/v3/rooms/%21a%2Fb:example.org/send/m.room.message/id1" || got.Header.Get("Authorization") != "Bearer token" || fields["m.mentions"] == nil {
 		t.Errorf("Matrix: %s %s %v %s", got.Method, got.RequestURI, got.Header, body)
 	}
-	sent(api.ReceiverSpec{Type: api.ReceiverNtfy, URL: server.URL + "/topic", Title: "prod"})
+	sent(api.ReceiverSpec{Type: api.ReceiverNtfy, URL: secret.New(server.URL + "/topic"), Title: "prod"})
 	if title, err := new(mime.WordDecoder).DecodeHeader(got.Header.Get("Title")); err != nil || !strings.HasPrefix(title, "prod: node ä") || !strings.Contains(string(body), "look: shoal node ls") {
 		t.Errorf("ntfy: %q, %v, %s", title, err, body)
 	}
-	fields = sent(api.ReceiverSpec{Type: api.ReceiverWebhook, URL: server.URL, Secret: "key"})
+	fields = sent(api.ReceiverSpec{Type: api.ReceiverWebhook, URL: secret.New(server.URL), Secret: secret.New("key")})
 	mac := hmac.New(sha256.New, []byte("key"))
 	mac.Write(body)
 	if got.Header.Get("Shoal-Signature") != "sha256="+hex.EncodeToString(mac.Sum(nil)) || got.Header.Get("Authorization") != "" || fields["ID"] != "id1" || len(fields["Firing"].([]any)) != 1 {
@@ -118,8 +119,8 @@ func mailServer(t *testing.T, mechanism string) (addr string, result <-chan [2]s
 func TestMail(t *testing.T) {
 	for _, mechanism := range []string{"PLAIN", "LOGIN"} {
 		addr, result := mailServer(t, mechanism)
-		r := api.ReceiverSpec{Name: "a", Type: api.ReceiverEmail, URL: "smtp://me%40example.com:pass@" + addr, To: []string{"Öps <ops@example.com>"}}
-		if err := validate(&r); err != nil || strings.Contains(r.URL, "pass") {
+		r := api.ReceiverSpec{Name: "a", Type: api.ReceiverEmail, URL: secret.New("smtp://me%40example.com:pass@" + addr), To: []string{"Öps <ops@example.com>"}}
+		if err := validate(&r); err != nil || strings.Contains(r.URL.Reveal(), "pass") {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		if err := send(t.Context(), r, hostile); err != nil {
@@ -162,33 +163,33 @@ func TestAdd(t *testing.T) {
 	}
 	good := server.URL + "/good/hidden"
 	for want, r := range map[string]api.ReceiverSpec{
-		`type "pager": must be`:            {Type: "pager", URL: good},
-		"type discord takes no secret":     {Type: api.ReceiverDiscord, URL: good, Secret: "hidden"},
-		"--every 1s: must be between":      {Type: api.ReceiverHeartbeat, URL: good, Every: time.Second},
-		"--every 1m0s: only a receiver":    {Type: api.ReceiverTeams, URL: good, Every: time.Minute},
-		`--title "prod": a heartbeat`:      {Type: api.ReceiverHeartbeat, URL: good, Title: "prod"},
-		"401 Unauthorized; it is not":      {Type: api.ReceiverTeams, URL: server.URL + "/query?sig=hidden-hidden-hidden"},
-		"must be https://HOST":             {Type: api.ReceiverSlack, URL: "hooks.example.com/hidden"},
-		"must be smtp://HOST":              {Type: api.ReceiverEmail, URL: good},
-		"email needs --to":                 {Type: api.ReceiverEmail, URL: "smtp://127.0.0.1:9"},
-		"email needs --from":               {Type: api.ReceiverEmail, URL: "smtp://127.0.0.1:9", To: []string{"a@b.c"}},
-		`"a@b.c,d@e.f" is no email`:        {Type: api.ReceiverEmail, URL: "smtp://127.0.0.1:9", From: "a@b.c", To: []string{"a@b.c,d@e.f"}},
-		"the ID of one room":               {Type: api.ReceiverMatrix, URL: good, To: []string{"#ops:example.org"}, Secret: "hidden"},
-		"lacks the topic":                  {Type: api.ReceiverNtfy, URL: server.URL},
-		"several lines":                    {Type: api.ReceiverWebhook, URL: good, Secret: "hidden\nhidden"},
-		"302 Found: use the URL":           {Type: api.ReceiverWebhook, URL: server.URL + "/moved/hidden"},
-		"404 Not Found: channel_not_found": {Type: api.ReceiverSlack, URL: server.URL + "/gone/hidden"},
-		"404 Not Found; it is not added":   {Type: api.ReceiverSlack, URL: server.URL + "/echo/hidden"},
-		"connection refused":               {Type: api.ReceiverSlack, URL: "http://127.0.0.1:9/hidden"},
+		`type "pager": must be`:            {Type: "pager", URL: secret.New(good)},
+		"type discord takes no secret":     {Type: api.ReceiverDiscord, URL: secret.New(good), Secret: secret.New("hidden")},
+		"--every 1s: must be between":      {Type: api.ReceiverHeartbeat, URL: secret.New(good), Every: time.Second},
+		"--every 1m0s: only a receiver":    {Type: api.ReceiverTeams, URL: secret.New(good), Every: time.Minute},
+		`--title "prod": a heartbeat`:      {Type: api.ReceiverHeartbeat, URL: secret.New(good), Title: "prod"},
+		"401 Unauthorized; it is not":      {Type: api.ReceiverTeams, URL: secret.New(server.URL + "/query?sig=hidden-hidden-hidden")},
+		"must be https://HOST":             {Type: api.ReceiverSlack, URL: secret.New("hooks.example.com/hidden")},
+		"must be smtp://HOST":              {Type: api.ReceiverEmail, URL: secret.New(good)},
+		"email needs --to":                 {Type: api.ReceiverEmail, URL: secret.New("smtp://127.0.0.1:9")},
+		"email needs --from":               {Type: api.ReceiverEmail, URL: secret.New("smtp://127.0.0.1:9"), To: []string{"a@b.c"}},
+		`"a@b.c,d@e.f" is no email`:        {Type: api.ReceiverEmail, URL: secret.New("smtp://127.0.0.1:9"), From: "a@b.c", To: []string{"a@b.c,d@e.f"}},
+		"the ID of one room":               {Type: api.ReceiverMatrix, URL: secret.New(good), To: []string{"#ops:example.org"}, Secret: secret.New("hidden")},
+		"lacks the topic":                  {Type: api.ReceiverNtfy, URL: secret.New(server.URL)},
+		"several lines":                    {Type: api.ReceiverWebhook, URL: secret.New(good), Secret: secret.New("hidden\nhidden")},
+		"302 Found: use the URL":           {Type: api.ReceiverWebhook, URL: secret.New(server.URL + "/moved/hidden")},
+		"404 Not Found: channel_not_found": {Type: api.ReceiverSlack, URL: secret.New(server.URL + "/gone/hidden")},
+		"404 Not Found; it is not added":   {Type: api.ReceiverSlack, URL: secret.New(server.URL + "/echo/hidden")},
+		"connection refused":               {Type: api.ReceiverSlack, URL: secret.New("http://127.0.0.1:9/hidden")},
 	} {
 		if text := controltest.ErrorText(add(r)); !strings.Contains(text, want) || strings.Contains(text, "hidden") {
 			t.Errorf("want %q: %s", want, text)
 		}
 	}
-	if err := add(api.ReceiverSpec{Type: api.ReceiverWebhook, URL: good, Secret: "hidden"}); err != nil {
+	if err := add(api.ReceiverSpec{Type: api.ReceiverWebhook, URL: secret.New(good), Secret: secret.New("hidden")}); err != nil {
 		t.Fatal(err)
 	}
-	controltest.WantError(t, add(api.ReceiverSpec{Type: api.ReceiverWebhook, URL: good}), errdefs.IsAlreadyExists, "--name")
+	controltest.WantError(t, add(api.ReceiverSpec{Type: api.ReceiverWebhook, URL: secret.New(good)}), errdefs.IsAlreadyExists, "--name")
 	controltest.WantError(t, control.LabelsKnownTo(w.View(), nil, "it does not know"), errdefs.IsFailedPrecondition, "receivers of alerts")
 	audited, _ := controltest.Audited(t, w.Control, 0)
 	shown, _ := json.Marshal([]any{List(w.Control), audited})
@@ -204,7 +205,7 @@ func TestNewTypesNeedNewManagers(t *testing.T) {
 		w := controltest.New(t)
 		w.Upgraded("node1", true)
 		add := func(kind api.ReceiverType) error {
-			_, err := Add(t.Context(), w.Control, api.ReceiverRequest{NoTest: true, ReceiverSpec: api.ReceiverSpec{Type: kind, URL: "http://127.0.0.1:9"}})
+			_, err := Add(t.Context(), w.Control, api.ReceiverRequest{NoTest: true, ReceiverSpec: api.ReceiverSpec{Type: kind, URL: secret.New("http://127.0.0.1:9")}})
 			return err
 		}
 		old := &api.Node{Meta: api.Meta{ID: "old"}, Role: swarm.NodeRoleManager, Features: released}

@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/acme"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 // world is a cluster with one receiver, in simulated time.
@@ -35,7 +36,7 @@ func inWorld(t *testing.T, test func(*world)) {
 		w := &world{World: controltest.New(t), used: 50}
 		w.Upgraded("node1", true)
 		w.Certificates = w
-		if _, err := Add(t.Context(), w.Control, api.ReceiverRequest{NoTest: true, ReceiverSpec: api.ReceiverSpec{Type: api.ReceiverWebhook, URL: "http://127.0.0.1:9"}}); err != nil {
+		if _, err := Add(t.Context(), w.Control, api.ReceiverRequest{NoTest: true, ReceiverSpec: api.ReceiverSpec{Type: api.ReceiverWebhook, URL: secret.New("http://127.0.0.1:9")}}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"shoal/internal/secret"
+)
 
 // FeatureAlerts: the daemon knows receivers of alerts. A manager without it cannot read them.
 const FeatureAlerts Feature = "alerts"
@@ -17,7 +21,9 @@ type Receiver struct {
 	QueuedAt time.Time      `json:",omitzero"`
 	SentAt   time.Time      `json:",omitzero"`
 	Problem  string         `json:",omitempty"` // why it has not accepted the first
-	// Refused has the mail server's reply for each email address that it refused at the last attempt.
+	// ProblemIsPublic is set if Problem has no text of the receiver. Earlier releases store such text, and drop this field.
+	ProblemIsPublic bool `json:",omitempty"`
+	// Refused has the codes of the mail server's reply for each email address that it refused at the last attempt.
 	Refused map[string]string `json:",omitempty"`
 }
 
@@ -28,10 +34,10 @@ func (*Receiver) Kind() Kind { return KindReceiver }
 type ReceiverSpec struct {
 	Name   string
 	Type   ReceiverType
-	URL    string
-	Secret string   `json:",omitempty"` // a token, a password, or the key of signatures
-	To     []string `json:",omitempty"` // addresses of email, or a room of Matrix
-	From   string   `json:",omitempty"`
+	URL    secret.Value
+	Secret secret.Value `json:",omitzero"`  // a token, a password, or the key of signatures
+	To     []string     `json:",omitempty"` // addresses of email, or a room of Matrix
+	From   string       `json:",omitempty"`
 	// Title is what messages call the cluster.
 	Title string `json:",omitempty"`
 	// Every is the time between two pings of a heartbeat.

@@ -54,11 +54,13 @@ type AuditBlock struct {
 // AuditDelivery is how far the audit log was sent to its receiver.
 type AuditDelivery struct {
 	Meta
-	To   string // the receiver's URL without credentials
+	To   string // the receiver's URL without user and query; its path may be a secret
 	Sent uint64 // number of the last entry that surely arrived
 	// Problem is why the receiver gets nothing since Since; "" if it does.
 	Problem string    `json:",omitempty"`
 	Since   time.Time `json:",omitzero"`
+	// ProblemIsPublic is set if Problem has no text of the receiver. Earlier releases store such text, and drop this field.
+	ProblemIsPublic bool `json:",omitempty"`
 }
 
 // AuditCheck is the result of checking the hashes of the whole audit log.

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"time"
+
+	"shoal/internal/secret"
+	"shoal/internal/secret/redact"
 )
 
 // file is the path of a file on the leader's disk. It is opened for each write, so that it may be
@@ -52,13 +54,14 @@ func text(lines []Line) []byte {
 	return out.Bytes()
 }
 
-// endpoint is an HTTP endpoint that takes lines of JSON.
+// endpoint is an HTTP endpoint that takes lines of JSON. Its errors have no text of its answers, which may repeat the
+// credentials in its URL.
 type endpoint struct {
-	url    url.URL
+	url    secret.Value
 	client *http.Client
 }
 
-func newEndpoint(u url.URL) *endpoint {
+func newEndpoint(u secret.Value) *endpoint {
 	return &endpoint{u, &http.Client{
 		Timeout:       writeTime,
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute},
@@ -67,23 +70,19 @@ func newEndpoint(u url.URL) *endpoint {
 }
 
 func (e *endpoint) write(ctx context.Context, lines []Line) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url.String(), bytes.NewReader(text(lines)))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url.Reveal(), bytes.NewReader(text(lines)))
 	if err != nil {
 		return errors.New("unusable address")
 	}
 	r.Header.Set("Content-Type", "application/x-ndjson")
 	answer, err := e.client.Do(r)
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
-		return wrapped.Err // without the address, which may have credentials
-	}
 	if err != nil {
-		return err
+		return redact.ConnectionError(err)
 	}
 	defer answer.Body.Close()
 	_, _ = io.CopyN(io.Discard, answer.Body, 64<<10) // so that the connection can be used again
 	if answer.StatusCode/100 != 2 {
-		return fmt.Errorf("it answered %s", answer.Status)
+		return fmt.Errorf("it answered %s", redact.HTTPStatus(answer.StatusCode))
 	}
 	return nil
 }

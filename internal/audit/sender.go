@@ -9,6 +9,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/notify"
+	"shoal/internal/secret/redact"
 )
 
 // Sender sends the log to its receiver: in order, and each entry at least once. A receiver
@@ -83,7 +84,7 @@ func (s *Sender) send(ctx context.Context, to *Target, feed *store.Feed) error {
 	var unsure []passed // it may not have arrived
 	for ctx.Err() == nil {
 		v := s.store.View()
-		if now := settingsOf(v).To; now == nil || now.url.String() != to.url.String() {
+		if now := settingsOf(v).To; now == nil || now.full != to.full {
 			return nil
 		}
 		if err := out.check(); err != nil {
@@ -101,7 +102,7 @@ func (s *Sender) send(ctx context.Context, to *Target, feed *store.Feed) error {
 			if d.Problem != "" {
 				s.log.Info("the audit log is sent on again", zap.Stringer("to", to))
 			}
-			d = &api.AuditDelivery{Meta: d.Meta, To: to.String(), Sent: sure}
+			d = &api.AuditDelivery{Meta: d.Meta, To: to.id(), Sent: sure}
 			if err := s.save(ctx, d); err != nil {
 				return err
 			}
@@ -130,11 +131,15 @@ func (s *Sender) send(ctx context.Context, to *Target, feed *store.Feed) error {
 // fails notes why the receiver gets nothing, once, for the log and for shoal doctor.
 func (s *Sender) fails(ctx context.Context, to *Target, err error) {
 	d := api.Clone(deliveryTo(s.store.View(), to))
-	if d.Problem != "" {
+	if d.Problem != "" && d.ProblemIsPublic {
 		return
 	}
 	s.log.Warn("cannot send the audit log on; its entries wait", zap.Stringer("to", to), zap.Error(err))
-	d.Problem, d.Since = err.Error(), time.Now().UTC()
+	if d.Problem == "" {
+		d.Since = time.Now().UTC()
+	}
+	d.Problem = err.Error()
+	d.ProblemIsPublic = true
 	if err := s.save(ctx, d); err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot note that the audit log is not sent on", zap.Error(err))
 	}
@@ -149,19 +154,23 @@ const deliveryID = "receiver"
 
 // deliveryTo returns how far a receiver has the log. A new one gets all that there is.
 func deliveryTo(v *store.View, to *Target) *api.AuditDelivery {
-	if d, ok := v.AuditDeliveries.Get(deliveryID); ok && d.To == to.String() {
+	if d, ok := v.AuditDeliveries.Get(deliveryID); ok && d.To == to.id() {
 		return d
 	}
-	return &api.AuditDelivery{Meta: api.Meta{ID: deliveryID}, To: to.String()}
+	return &api.AuditDelivery{Meta: api.Meta{ID: deliveryID}, To: to.id()}
 }
 
 // Waiting returns the delivery to the log's receiver, and how many entries it does not have
-// yet; nil if there is no receiver.
+// yet; nil if there is no receiver. Every reader may see the result.
 func Waiting(v *store.View) (d *api.AuditDelivery, entries uint64) {
 	s := settingsOf(v)
 	if s.To == nil {
 		return nil, 0
 	}
-	d = deliveryTo(v, s.To)
+	d = api.Clone(deliveryTo(v, s.To))
+	d.To = s.To.String()
+	if !d.ProblemIsPublic {
+		d.Problem = redact.StoredProblem(d.Problem)
+	}
 	return d, end(blocksOf(v)).number - d.Sent
 }

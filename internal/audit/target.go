@@ -8,10 +8,14 @@ import (
 	"path"
 	"strings"
 	"time"
+
+	"shoal/internal/secret"
 )
 
 // Target is a receiver that the log is sent to.
 type Target struct {
+	full secret.Value // the URL as it was given
+	// url has no user and no query.
 	url url.URL
 	// network and addr are those of a syslog server.
 	network, addr string
@@ -25,7 +29,9 @@ func ParseTarget(text string) (*Target, error) {
 	if err != nil || u.Fragment != "" || u.Opaque != "" {
 		return nil, errTarget
 	}
-	t := &Target{url: *u}
+	t := &Target{full: secret.New(u.String()), url: *u}
+	t.url.User = nil
+	t.url.RawQuery = ""
 	switch onHost, onPath := u.Hostname() != "", u.Host == "" && path.IsAbs(u.Path) && path.Clean(u.Path) == u.Path && u.Path != "/"; {
 	case u.Scheme == "http" && onHost, u.Scheme == "https" && onHost, u.Scheme == "file" && onPath:
 	case u.Scheme == "syslog" && onPath:
@@ -52,12 +58,17 @@ func withPort(u *url.URL, port string) string {
 	return net.JoinHostPort(u.Hostname(), port)
 }
 
-// String returns the URL without credentials, which may also be in its query.
+// String returns what every reader may see of the URL. Of an HTTP endpoint that is only the host, because some
+// collectors have their token in the path.
 func (t *Target) String() string {
-	u := t.url
-	u.User, u.RawQuery = nil, ""
-	return u.String()
+	if t.url.Scheme == "http" || t.url.Scheme == "https" {
+		return t.url.Scheme + "://" + t.url.Host
+	}
+	return t.id()
 }
+
+// id tells receivers apart. It stays the same when the password or the query changes.
+func (t *Target) id() string { return t.url.String() }
 
 // outlet is an open way to a receiver.
 type outlet interface {
@@ -76,7 +87,7 @@ func (t *Target) open(ctx context.Context) (outlet, error) {
 	case "file":
 		return file(t.url.Path), nil
 	case "http", "https":
-		return newEndpoint(t.url), nil
+		return newEndpoint(t.full), nil
 	}
 	return dialSyslog(ctx, t.network, t.addr)
 }

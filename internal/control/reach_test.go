@@ -195,7 +195,7 @@ func TestPrivilegedExec(t *testing.T) {
 func TestReadersSeeNoPassword(t *testing.T) {
 	w := controltest.New(t)
 	setClusterLabel(w, audit.LabelTo, "https://shoal:geheim@logs.example.com/in?key=geheim")
-	for role, want := range map[string]string{access.View: "https://logs.example.com/in", access.Admin: "https://shoal:geheim@logs.example.com/in?key=geheim"} {
+	for role, want := range map[string]string{access.View: "https://logs.example.com", access.Admin: "https://shoal:geheim@logs.example.com/in?key=geheim"} {
 		cl, err := clusterapi.Swarm(w.WithToken(api.TokenRequest{Role: role}))
 		if got := cl.Spec.Labels[audit.LabelTo]; err != nil || got != want {
 			t.Errorf("%s: %s, %v", role, got, err)

@@ -23,6 +23,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/events"
+	"shoal/internal/secret"
 )
 
 // world is a cluster with the same objects in two stacks, shop and blog: a service, a secret, a
@@ -72,7 +73,7 @@ func newWorld(t testing.TB) *world {
 		volume := func(stack string) *api.Volume {
 			return &api.Volume{Meta: api.Meta{ID: stack}, Name: stack, Labels: map[string]string{api.StackLabel: stack}}
 		}
-		receiver := &api.Receiver{Meta: api.Meta{ID: "ops"}, ReceiverSpec: api.ReceiverSpec{Name: "ops", Type: api.ReceiverWebhook, URL: "http://127.0.0.1:9"}}
+		receiver := &api.Receiver{Meta: api.Meta{ID: "ops"}, ReceiverSpec: api.ReceiverSpec{Name: "ops", Type: api.ReceiverWebhook, URL: secret.New("http://127.0.0.1:9")}}
 		cl := api.Clone(tx.Cluster())
 		cl.ExtraTokens = []api.JoinToken{{ID: "spot", Role: swarm.NodeRoleWorker}}
 		err := errors.Join(tx.Put(receiver), tx.Put(cl))

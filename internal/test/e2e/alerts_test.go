@@ -37,7 +37,7 @@ func TestAlerts(t *testing.T) {
 
 	testbed.Must(t, h.Shoal("notify", "add", "--title", "prod", "webhook", url(client, "8000")))
 	testbed.Must(t, h.Shoal("service", "create", "--detach", "--no-resolve-image", "--restart-delay", "0s", "--name", "web", testbed.WebV1, "sh", "-c", "exit 3"))
-	shown(t, func() testbed.Result { return h.Shoal("notify", "ls") }, "1 waiting", "503 Service Unavailable: not now")
+	shown(t, func() testbed.Result { return h.Shoal("notify", "ls") }, "1 waiting", "503 Service Unavailable")
 	contains(t, h.Shoal("doctor").Stdout, "accepts no messages, and 1 wait")
 	do(t, h.KillShoal)
 	mu.Lock()
