@@ -25,6 +25,7 @@ import (
 	"shoal/cli/login"
 	"shoal/internal/access"
 	"shoal/internal/build"
+	"shoal/internal/secret/redact"
 )
 
 // CLI is what all commands share: streams, global flags and the connection to the daemon.
@@ -43,6 +44,8 @@ type CLI struct {
 	Visitor http.RoundTripper
 	// Checkout is set if a manager runs the command for a stack that follows a repository.
 	Checkout *Checkout
+	// Decrypted has the values that the command has decrypted, which it must not show. It is nil if it decrypts nothing.
+	Decrypted *redact.Redactor
 	// Contexts are the logins that the command is for, if there are several and it asks each by itself.
 	Contexts []string
 	// headers are sent with every request; changes apply from the next one.

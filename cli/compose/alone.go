@@ -33,12 +33,16 @@ type disk struct {
 	none      bool
 	artifacts map[string]*Artifact
 	keys      *encrypted.Keys
+	decrypted *decrypted
 	keysFlag  string            // that gives keys
 	warn      func(text string) // may be nil
 }
 
 func (in Input) disk() disk {
-	return disk{none: in.Alone, artifacts: in.Artifacts, keys: in.Keys, keysFlag: cmp.Or(in.KeysFlag, "--decrypt")}
+	return disk{
+		none: in.Alone, artifacts: in.Artifacts,
+		keys: in.Keys, keysFlag: cmp.Or(in.KeysFlag, "--decrypt"), decrypted: newDecrypted(in),
+	}
 }
 
 // read reads at most maxFile bytes of a file.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"shoal/cli/compose/encrypted"
+	"shoal/internal/secret"
 )
 
 // Files are only decrypted on request (Input.Keys): a stack may hand an encrypted file to tasks that have the key.
@@ -17,10 +18,10 @@ func encryption(path string, data []byte) (encrypted.Kind, []byte) {
 	return encrypted.KindOf(path, data), data
 }
 
-func (d disk) decrypt(path string, data []byte) ([]byte, error) {
+func (d disk) decrypt(path string, data []byte) (secret.Bytes, error) {
 	plain, err := encrypted.Decrypt(path, data, *d.keys)
 	if err != nil {
-		return nil, fmt.Errorf("cannot decrypt %s: %w", unpacked(path), err)
+		return secret.Bytes{}, fmt.Errorf("cannot decrypt %s: %w", unpacked(path), err)
 	}
 	return plain, nil
 }
@@ -32,23 +33,23 @@ func (d disk) staysEncrypted(path string, data []byte, advice string) {
 	}
 }
 
-// plainVariables returns the content of a file of variables.
-func (d disk) plainVariables(path string, data []byte) ([]byte, error) {
+// plainVariables returns the content of a file of variables, and whether it had to be decrypted.
+func (d disk) plainVariables(path string, data []byte) (content []byte, wasEncrypted bool, err error) {
 	kind, text := encryption(path, data)
 	switch {
 	case kind == encrypted.Plain:
-		return data, nil
+		return data, false, nil
 	case d.keys == nil && (kind == encrypted.Age || !strings.Contains("\n"+string(text), "\nsops_lastmodified=")):
-		return nil, fmt.Errorf("%s is encrypted with %s: add %s", unpacked(path), kind, d.keysFlag)
+		return nil, false, fmt.Errorf("%s is encrypted with %s: add %s", unpacked(path), kind, d.keysFlag)
 	case d.keys == nil: // it still consists of variables
 		d.staysEncrypted(path, data, "add "+d.keysFlag+", unless the tasks decrypt them")
-		return data, nil
+		return data, false, nil
 	}
 	plain, err := d.decrypt(path, text)
 	if err == nil && d.warn != nil {
 		d.warn(unpacked(path) + ` is decrypted: "service inspect" shows its values wherever they do not become a secret`)
 	}
-	return plain, err
+	return plain.Reveal(), true, err
 }
 
 // plainObject returns the data of a secret or config, given the content of its file.
@@ -65,7 +66,8 @@ func (c converter) plainObject(where, path string, data []byte) ([]byte, error) 
 		if err != nil {
 			return nil, c.checker.errorAt(where+".file", "%v", err)
 		}
-		return plain, nil
+		c.disk.decrypted.addFile(plain)
+		return plain.Reveal(), nil
 	}
 	c.warn(where+".file", "%s is encrypted with %s, and is stored encrypted: %s", unpacked(path), kind, advice)
 	return data, nil

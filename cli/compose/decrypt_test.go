@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"shoal/cli/compose/encrypted"
+	"shoal/internal/secret"
 )
 
 func TestEncryptedFiles(t *testing.T) {
@@ -18,7 +19,7 @@ func TestEncryptedFiles(t *testing.T) {
 		return string(data)
 	}
 	keys := &encrypted.Keys{}
-	if err := keys.Add("test", read("keys.txt")); err != nil {
+	if err := keys.Add("test", secret.New(read("keys.txt"))); err != nil {
 		t.Fatal(err)
 	}
 	fromWindows := "\uFEFF" + strings.ReplaceAll(read("all.yaml"), "\n", "\r\n")

@@ -44,17 +44,20 @@ func environment(in Input, d disk) (map[string]string, error) {
 	return env, nil
 }
 
-// readText reads a file of variables in any encoding that Text supports.
-func (d disk) readText(path string) ([]byte, error) {
+// readText reads a file of variables in any encoding that Text supports. If the file was encrypted, no error may quote it.
+func (d disk) readText(path string) (text []byte, wasEncrypted bool, err error) {
 	data, err := d.read(path)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	if data, err = d.plainVariables(path, data); err != nil {
-		return nil, err
+	if data, wasEncrypted, err = d.plainVariables(path, data); err != nil {
+		return nil, false, err
 	}
-	data, err = Text(path, data)
-	return withLineFeeds(data), err
+	text, err = Text(path, data)
+	if err != nil && wasEncrypted {
+		return nil, true, decryptedError(path, firstInvalidLine(data), "it is not text in UTF-8")
+	}
+	return withLineFeeds(text), wasEncrypted, err
 }
 
 // withLineFeeds converts a text whose lines end as old Macs and some editors end them.
@@ -67,19 +70,29 @@ func withLineFeeds(text []byte) []byte {
 
 // interpreted reads a file of variables like Compose, which interprets quotes, escapes and variables.
 func (d disk) interpreted(path string, env map[string]string) (map[string]string, error) {
-	data, err := d.readText(path)
+	data, wasEncrypted, err := d.readText(path)
 	if err != nil {
 		return nil, err
 	}
 	if err := expandVariables(path, data, env, map[string]string{}); err != nil {
 		return nil, err
 	}
-	values, err := dotenv.UnmarshalWithLookup(string(data), func(name string) (string, bool) {
-		value, ok := env[name]
-		return value, ok
-	})
-	if err != nil {
+	parse := func(text []byte) (map[string]string, error) {
+		return dotenv.UnmarshalWithLookup(string(text), func(name string) (string, bool) {
+			value, ok := env[name]
+			return value, ok
+		})
+	}
+	values, err := parse(data)
+	switch {
+	case err != nil && wasEncrypted:
+		return nil, decryptedError(path, failingLine(data, err, parse), dotenvReason(err))
+	case err != nil:
 		return nil, fmt.Errorf("%s: %w", path, err)
+	case wasEncrypted:
+		d.decrypted.addVariables(path, values)
+	default:
+		d.decrypted.noteDerived(values)
 	}
 	return values, nil
 }
@@ -87,7 +100,7 @@ func (d disk) interpreted(path string, env map[string]string) (map[string]string
 // readEnvFile reads a file of env_file like docker stack deploy: as KEY=VALUE lines, without interpretation. A key
 // without a value is nil.
 func (d disk) readEnvFile(path string) (map[string]*string, error) {
-	data, err := d.readText(path)
+	data, wasEncrypted, err := d.readText(path)
 	if err != nil {
 		return nil, err
 	}
@@ -101,12 +114,17 @@ func (d disk) readEnvFile(path string) (map[string]*string, error) {
 		}
 		key, value, hasValue := strings.Cut(line, "=")
 		switch {
+		case wasEncrypted && (key == "" || strings.ContainsAny(key, " \t")):
+			return nil, decryptedError(path, n, "the line is not NAME=VALUE, with a name that has no spaces")
 		case key == "":
 			return nil, fmt.Errorf("%s:%d: no variable name on line '%s'", path, n, line)
 		case strings.ContainsAny(key, " \t"):
 			return nil, fmt.Errorf("%s:%d: variable '%s' contains whitespaces", path, n, key)
 		case hasValue:
 			values[key] = &value
+			if wasEncrypted {
+				d.decrypted.add(value)
+			}
 		default:
 			values[key] = nil
 		}

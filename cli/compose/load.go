@@ -24,6 +24,7 @@ import (
 
 	"shoal/cli/compose/encrypted"
 	"shoal/internal/bounded"
+	"shoal/internal/secret/redact"
 )
 
 // Input is what a stack is loaded from.
@@ -45,6 +46,9 @@ type Input struct {
 	Profiles      []string
 	// Keys decrypt the files of secrets and variables. Without Keys they stay encrypted, with a warning.
 	Keys *encrypted.Keys
+	// Decrypted gets the values that Keys decrypt. Errors and warnings may quote them once they are in a field, so the
+	// caller must redact what it shows. It may be nil.
+	Decrypted *redact.Redactor
 	// Verbatim disables interpolation.
 	Verbatim bool
 	// Alone is set if the stack is of somebody who is not at this machine. Then Stdin is all there is: no file is read,

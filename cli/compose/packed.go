@@ -32,7 +32,7 @@ func (p *Packed) check(ctx context.Context, given Input) error {
 	}
 	in := Input{
 		Files: []string{p.Name}, Artifacts: map[string]*Artifact{p.Name: &p.Artifact}, Dir: given.Dir,
-		Env: env, Set: given.Set, Profiles: []string{"*"}, Keys: given.Keys, Remote: true,
+		Env: env, Set: given.Set, Profiles: []string{"*"}, Keys: given.Keys, Decrypted: given.Decrypted, Remote: true,
 	}
 	if err := p.noteImages(); err != nil {
 		return err

@@ -59,6 +59,7 @@ func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 // check checks a file. The files that it includes are relative to dir, those that it extends to base.
 func (r *reader) check(s *source, dir, base string) error {
 	r.checker.file(s)
+	r.disk.decrypted.noteStackFile(s)
 	for _, doc := range s.docs {
 		r.uses.document(doc)
 		if n := child(doc, "name"); n != nil {
@@ -202,6 +203,7 @@ func (r *reader) extended(in *source, service string, n *yaml.Node, base string)
 	}
 	r.done[key] = true
 	r.checker.service(in, other)
+	r.disk.decrypted.noteStackFile(in)
 	for _, doc := range in.docs {
 		if n := child(child(doc, "services"), other); n != nil {
 			r.uses.node(n)

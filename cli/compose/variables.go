@@ -163,7 +163,7 @@ func (r *reader) checkSet() (wrong error) {
 	}
 	var inFiles uses
 	for _, path := range slices.Concat(r.uses.envFiles, r.in.EnvFiles) {
-		text, _ := r.disk.readText(absolute(r.in.Dir, path)) // reported where the file is needed
+		text, _, _ := r.disk.readText(absolute(r.in.Dir, path)) // reported where the file is needed
 		variablesIn(string(text), inFiles.add)
 		for line := range strings.Lines(string(text)) {
 			inFiles.passed(strings.TrimSpace(line))

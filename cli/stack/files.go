@@ -21,11 +21,11 @@ func fileCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "config", Args: "[oci://REFERENCE]", Usage: "Outputs the final config file, after doing merges and interpolations",
-			Flags: configFlags(), Arity: command.Arity{Max: 1}, Run: runConfig,
+			Flags: configFlags(), Arity: command.Arity{Max: 1}, Run: hidingDecrypted(runConfig, always),
 		},
 		{
 			Name: "publish", Args: "REPOSITORY[:TAG]", Usage: "Store a stack in a registry, as docker compose publish does",
-			Flags: publishFlags(), Arity: command.One, Run: runPublish,
+			Flags: publishFlags(), Arity: command.One, Run: hidingDecrypted(runPublish, always),
 		},
 	}
 }
@@ -117,7 +117,7 @@ func isArtifact(file string) bool { return strings.HasPrefix(file, registry.Sche
 func openFiles(ctx context.Context, cli *command.CLI, in command.Input, first []string) (f *stackFiles, err error) {
 	f = &stackFiles{cli: cli, input: compose.Input{
 		Files: slices.Concat(first, namedFiles(in)), Stdin: cli.In, EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
-		Keys: keysFor(cli, in), Verbatim: in.Bool("skip-interpolation"), Alone: cli.Visitor != nil,
+		Keys: keysFor(cli, in), Decrypted: cli.Decrypted, Verbatim: in.Bool("skip-interpolation"), Alone: cli.Visitor != nil,
 	}}
 	if cli.Visitor == nil { // else it is not the user's
 		if f.input.Dir, err = os.Getwd(); err != nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"shoal/cli/command"
+	"shoal/internal/secret"
 )
 
 func fileInput(t *testing.T, args ...string) command.Input {
@@ -40,7 +41,7 @@ func TestCheckoutUsesItsOwnKeysAndNoEnvironment(t *testing.T) {
 	t.Chdir(data)
 	t.Setenv("WHO", "the manager's")
 	t.Setenv("COMPOSE_PROFILES", "debug")
-	cli := &command.CLI{Err: io.Discard, Checkout: &command.Checkout{Source: "repo@1234", AgeKeys: string(keys)}, In: strings.NewReader(`
+	cli := &command.CLI{Err: io.Discard, Checkout: &command.Checkout{Source: "repo@1234", AgeKeys: secret.New(string(keys))}, In: strings.NewReader(`
 services: {web: {image: web, environment: ["WHO=${WHO:-nobody}"]}, debug: {image: web, profiles: [debug]}}
 secrets: {s: {file: regex.yaml}}`)}
 	files, name, err := stackOf(t.Context(), cli, fileInput(t, "--compose-file=-", "shop"))

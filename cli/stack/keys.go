@@ -9,12 +9,18 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/compose/encrypted"
+	"shoal/internal/secret"
 )
+
+// decrypts reports whether a command may have keys for encrypted files.
+func decrypts(cli *command.CLI, in command.Input) bool {
+	return cli.Checkout != nil && !cli.Checkout.AgeKeys.IsZero() || in.Bool("decrypt")
+}
 
 // keysFor returns the keys for encrypted files, or nil if these are to stay encrypted.
 func keysFor(cli *command.CLI, in command.Input) *encrypted.Keys {
 	switch {
-	case cli.Checkout != nil && cli.Checkout.AgeKeys != "":
+	case cli.Checkout != nil && !cli.Checkout.AgeKeys.IsZero():
 		keys := &encrypted.Keys{}
 		_ = keys.Add("the stack's age keys", cli.Checkout.AgeKeys) // reported if no key fits
 		return keys
@@ -30,12 +36,12 @@ func keysFor(cli *command.CLI, in command.Input) *encrypted.Keys {
 func userKeys() *encrypted.Keys {
 	keys := &encrypted.Keys{Hint: "name the file of a key that fits with SOPS_AGE_KEY_FILE"}
 	if text := command.Env("SOPS_AGE_KEY", ""); text != "" {
-		_ = keys.Add("SOPS_AGE_KEY", text)
+		_ = keys.Add("SOPS_AGE_KEY", secret.New(text))
 	}
 	add := func(path string, optional bool) {
 		text, err := command.ReadText(path)
 		if err == nil {
-			_ = keys.Add(path, string(text))
+			_ = keys.Add(path, secret.New(string(text)))
 		} else if !optional || !errors.Is(err, fs.ErrNotExist) {
 			keys.Skip(path, err)
 		}

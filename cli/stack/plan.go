@@ -66,6 +66,7 @@ func runPlan(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
+	p.redact(cli.Decrypted)
 	if in.Changed("format") {
 		if err := format.One(cli.Out, in.Text("format"), p); err != nil {
 			return err

@@ -34,7 +34,7 @@ func runPublish(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if strings.Contains(in.Args[0], "@") {
 		return fmt.Errorf("%s has a digest, which only results from publishing: name a tag", in.Args[0])
 	}
-	f := stackFiles{cli: cli, input: compose.Input{Files: namedFiles(in), Stdin: cli.In, Keys: keysFor(cli, in)}}
+	f := stackFiles{cli: cli, input: compose.Input{Files: namedFiles(in), Stdin: cli.In, Keys: keysFor(cli, in), Decrypted: cli.Decrypted}}
 	if i := slices.IndexFunc(f.input.Files, isArtifact); i >= 0 {
 		return fmt.Errorf("%s is published already: only files can be", f.input.Files[i])
 	}

@@ -69,7 +69,7 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	}
 	r.report.Result, r.report.After = releaseResult(result, r.detach, ctx.Err() != nil), dependencies(r.stack)
 	if result != nil {
-		r.report.Problem, _, _ = strings.Cut(result.Error(), "\n") // the other lines have logs
+		r.report.Problem, _, _ = strings.Cut(r.Decrypted.Error(result).Error(), "\n") // the other lines have logs
 	}
 	made, err := r.send(context.WithoutCancel(ctx)) // also after Ctrl-C
 	switch {

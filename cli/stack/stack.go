@@ -22,12 +22,12 @@ func Commands() []command.Spec {
 	all := slices.Concat(fileCommands(), gitCommands(), releaseCommands(), []command.Spec{
 		{
 			Name: "deploy", Aliases: []string{"up"}, Args: stackArgs, Usage: "Deploy a new stack or update an existing stack",
-			Flags: deployFlags(), Arity: stackArity, Run: runDeploy,
+			Flags: deployFlags(), Arity: stackArity, Run: hidingDecrypted(runDeploy, never),
 		},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List stacks", Flags: flags.Set{flags.Text("format", "", format.Usage)}, Arity: command.None, Run: command.Connected(runList)},
 		{
 			Name: "plan", Args: stackArgs, Usage: "Show what deploying a stack would change, and where its tasks would run",
-			Flags: planFlags(), Arity: stackArity, Run: runPlan,
+			Flags: planFlags(), Arity: stackArity, Run: hidingDecrypted(runPlan, withFormat),
 		},
 		{Name: "ps", Args: "STACK", Usage: "List the tasks in the stack", Flags: service.TaskFlags(), Arity: command.One, Run: command.Connected(runTasks)},
 		{

@@ -10,6 +10,8 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
+
+	"shoal/internal/secret"
 )
 
 // Kind is the program that encrypted a file.
@@ -43,7 +45,16 @@ func KindOf(name string, data []byte) Kind {
 func armored(data []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(data), []byte(armor.Header)) }
 
 // Decrypt returns the content of an encrypted file, as "age -d" or "sops -d" print it. Errors do not name the file.
-func Decrypt(name string, data []byte, keys Keys) ([]byte, error) {
+// They never quote what was decrypted.
+func Decrypt(name string, data []byte, keys Keys) (secret.Bytes, error) {
+	plain, err := decrypt(name, data, keys)
+	if err != nil {
+		return secret.Bytes{}, err
+	}
+	return secret.NewBytes(plain), nil
+}
+
+func decrypt(name string, data []byte, keys Keys) ([]byte, error) {
 	if KindOf(name, data) == SOPS {
 		return decryptSOPS(name, data, keys)
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"filippo.io/age"
+
+	"shoal/internal/secret"
 )
 
 func read(t testing.TB, name string) []byte {
@@ -23,7 +25,7 @@ func read(t testing.TB, name string) []byte {
 func testKeys(t testing.TB) (keys Keys) {
 	t.Helper()
 	for _, name := range []string{"keys.txt", "id_ed25519"} {
-		if err := keys.Add(name, string(read(t, name))); err != nil {
+		if err := keys.Add(name, secret.New(string(read(t, name)))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -51,7 +53,7 @@ func TestSameAsThePrograms(t *testing.T) {
 			if KindOf(name, data) == Plain || KindOf(name, want) != Plain {
 				t.Errorf("%s, %s: the kind is %q, and decrypted %q", name, form, KindOf(name, data), KindOf(name, want))
 			}
-			if got, err := Decrypt(name, data, keys); err != nil || !bytes.Equal(got, want) {
+			if got, err := Decrypt(name, data, keys); err != nil || !bytes.Equal(got.Reveal(), want) {
 				t.Errorf("%s, %s: %v\n%s\nwant\n%s", name, form, err, got, want)
 				break
 			}
@@ -61,7 +63,7 @@ func TestSameAsThePrograms(t *testing.T) {
 
 func TestContentDecidesWhereTheNameDoesNot(t *testing.T) {
 	for _, name := range []string{"all.yaml", "all.json", "all.env", "all.ini"} {
-		if got, err := Decrypt(name+".enc", read(t, name), testKeys(t)); err != nil || !bytes.Equal(got, read(t, name+".want")) {
+		if got, err := Decrypt(name+".enc", read(t, name), testKeys(t)); err != nil || !bytes.Equal(got.Reveal(), read(t, name+".want")) {
 			t.Errorf("%s: %v\n%s", name, err, got)
 		}
 	}
@@ -95,7 +97,7 @@ func TestRefusals(t *testing.T) {
 		{"binary.age", "\n", "\r\n", ".gitattributes"},
 	} {
 		data := bytes.Replace(read(t, c.name), []byte(c.old), []byte(c.changed), 1)
-		if got, err := Decrypt(c.name, data, testKeys(t)); err == nil || !strings.Contains(err.Error(), c.want) || got != nil {
+		if got, err := Decrypt(c.name, data, testKeys(t)); err == nil || !strings.Contains(err.Error(), c.want) || !got.IsZero() {
 			t.Errorf("%s with %q: %v, want %q", c.name, c.changed, err, c.want)
 		}
 	}
@@ -106,7 +108,11 @@ func TestNoKeyFits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	recipient := testKeys(t).identities[0].(*age.X25519Identity).Recipient().String()
+	identities, err := parseKeys(string(read(t, "keys.txt")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	recipient := identities[0].(*age.X25519Identity).Recipient().String()
 	for text, want := range map[string]string{
 		other.String():             "no key fits from HERE",
 		other.String()[:40]:        "HERE (a key is incomplete",
@@ -114,7 +120,7 @@ func TestNoKeyFits(t *testing.T) {
 		"AGE-PLUGIN-YUBIKEY-1ABC":  "HERE (keys of age plugins",
 	} {
 		var keys Keys
-		_ = keys.Add("HERE", text) // Decrypt reports it
+		_ = keys.Add("HERE", secret.New(text)) // Decrypt reports it
 		_, err := Decrypt("all.json", read(t, "all.json"), keys)
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), recipient) || strings.Contains(err.Error(), text) {
 			t.Errorf("%v, want %q", err, want)
@@ -131,7 +137,7 @@ func FuzzDecrypt(f *testing.F) {
 	}
 	keys := testKeys(f)
 	f.Fuzz(func(t *testing.T, name string, data []byte) {
-		if got, err := Decrypt(name, data, keys); err != nil && len(got) > 0 {
+		if got, err := Decrypt(name, data, keys); err != nil && len(got.Reveal()) > 0 {
 			t.Errorf("%q with %v", got, err)
 		}
 	})

@@ -7,6 +7,8 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
+
+	"shoal/internal/secret"
 )
 
 // Keys are the private keys that files are decrypted with.
@@ -20,15 +22,23 @@ type Keys struct {
 
 // Add adds the keys in a text: a key file of age, or a private key of SSH. A text that has none is no error as long as
 // another key fits, so the error is also kept for Decrypt to report. It never quotes the text.
-func (k *Keys) Add(place, text string) error {
-	found, err := parseKeys(text)
+func (k *Keys) Add(place string, text secret.Value) error {
+	found, err := parseKeys(text.Reveal())
 	if err != nil {
 		k.Skip(place, err)
 		return err
 	}
-	k.identities, k.tried = append(k.identities, found...), append(k.tried, place)
+	for _, key := range found {
+		k.identities = append(k.identities, opaqueKey(key.Unwrap))
+	}
+	k.tried = append(k.tried, place)
 	return nil
 }
+
+// opaqueKey is a private key that fmt cannot print.
+type opaqueKey func([]*age.Stanza) ([]byte, error)
+
+func (k opaqueKey) Unwrap(stanzas []*age.Stanza) ([]byte, error) { return k(stanzas) }
 
 // Skip records why a place provides no keys.
 func (k *Keys) Skip(place string, why error) {

@@ -105,7 +105,11 @@ func decryptSOPS(name string, data []byte, keys Keys) ([]byte, error) {
 	if mac, ok := d.open(doc.meta["mac"], modified.Format(time.RFC3339)); !ok || mac != fmt.Sprintf("%X", d.sum.Sum(nil)) {
 		return nil, errors.New("its MAC does not match: it was changed or merged without sops; restore it, and edit it with sops")
 	}
-	return doc.write(doc.parts)
+	plain, err := doc.write(doc.parts)
+	if err != nil { // the encoder's error may quote a value
+		return nil, errors.New(`a value cannot be written in the format of the file: check it with "sops -d"`)
+	}
+	return plain, nil
 }
 
 // decrypter decrypts values in place, and computes their MAC.
