@@ -15,6 +15,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // BenchmarkWrites creates small objects in the store of one manager, with its log on disk:
@@ -36,7 +37,7 @@ func BenchmarkWrites(b *testing.B) {
 			for range writers {
 				wg.Go(func() {
 					for left.Add(-1) >= 0 {
-						o := &api.Chunk{Meta: api.Meta{ID: api.NewID()}, Data: data}
+						o := &api.Chunk{Meta: api.Meta{ID: api.NewID()}, Data: secret.NewBytes(data)}
 						if err := s.Update(b.Context(), func(tx *store.Tx) error { return tx.Put(o) }); err != nil {
 							b.Error(err)
 							return

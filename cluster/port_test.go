@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"shoal/cluster/ca"
+	"shoal/internal/secret"
 )
 
 // authority issues credentials for tests.
@@ -46,7 +47,7 @@ func (a *authority) issue(nodeID string, role ca.Role, at time.Time) *ca.Credent
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: a.root.CertPEM(), CertPEM: cert, KeyPEM: key})
+	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: a.root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)})
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -375,7 +376,7 @@ func TestCertificatesRotateWithoutARestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := creds.Replace(ca.Bundle{CAPEM: home.root.CertPEM(), CertPEM: cert, KeyPEM: key}); err != nil {
+	if err := creds.Replace(ca.Bundle{CAPEM: home.root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)}); err != nil {
 		t.Fatal(err)
 	}
 	if err := dial(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"shoal/cli/compose"
 	"shoal/cli/flags"
 	"shoal/internal/bounded"
+	"shoal/internal/secret"
 )
 
 // passphraseVariable has the passphrase of backups, for scripts.
@@ -37,13 +38,13 @@ func (c *CLI) AtTerminal() bool {
 type Passphrase struct {
 	// Spellings has the passphrase first. Any others are what earlier releases made of the same input, and
 	// open the backups of those releases.
-	Spellings []string
+	Spellings []secret.Value
 	// Earlier is the spelling that earlier releases took from the same source.
-	Earlier string
+	Earlier secret.Value
 }
 
 // Text returns the passphrase for a new backup.
-func (p Passphrase) Text() string { return p.Spellings[0] }
+func (p Passphrase) Text() string { return p.Spellings[0].Reveal() }
 
 // newPassphrase returns the passphrase in a text. Earlier releases removed only line ends from a file, and all
 // surrounding white space from the variable.
@@ -51,13 +52,13 @@ func newPassphrase(text string, isVariable bool) Passphrase {
 	unmarked := strings.TrimPrefix(text, byteOrderMark)
 	asFile := strings.TrimRight(unmarked, "\r\n")
 	asVariable := strings.TrimSpace(text)
-	p := Passphrase{Earlier: asFile}
+	p := Passphrase{Earlier: secret.New(asFile)}
 	if isVariable && asVariable != "" {
-		p.Earlier = asVariable
+		p.Earlier = secret.New(asVariable)
 	}
 	for _, spelling := range []string{strings.TrimSpace(unmarked), asFile, asVariable} {
-		if spelling != "" && !slices.Contains(p.Spellings, spelling) {
-			p.Spellings = append(p.Spellings, spelling)
+		if spelling != "" && !slices.Contains(p.Spellings, secret.New(spelling)) {
+			p.Spellings = append(p.Spellings, secret.New(spelling))
 		}
 	}
 	return p
@@ -100,7 +101,7 @@ func passphraseFrom(path string) (Passphrase, error) {
 		text = raw
 	}
 	p := newPassphrase(string(text), false)
-	if p.Earlier == "" {
+	if p.Earlier.IsZero() {
 		return Passphrase{}, fmt.Errorf("--passphrase-file %s is empty", path)
 	}
 	return p, nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"shoal/cli/flags"
+	"shoal/internal/secret"
 )
 
 // TestPassphraseFile: the file is as an editor, or PowerShell's redirection, saves it.
@@ -19,7 +20,7 @@ func TestPassphraseFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := passphraseFrom(path); err != nil || got.Earlier != "sesam öffne dich" || got.Text() != "sesam öffne dich" {
+		if got, err := passphraseFrom(path); err != nil || got.Earlier.Reveal() != "sesam öffne dich" || got.Text() != "sesam öffne dich" {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
@@ -49,12 +50,13 @@ func TestPassphraseSources(t *testing.T) {
 		if file.Text() != "correct horse" || variable.Text() != "correct horse" {
 			t.Errorf("%q: the file means %q, and the variable %q", c.text, file.Text(), variable.Text())
 		}
-		if file.Earlier != c.earlierFile || variable.Earlier != c.earlierVariable {
-			t.Errorf("%q: older daemons get %q and %q", c.text, file.Earlier, variable.Earlier)
+		if file.Earlier.Reveal() != c.earlierFile || variable.Earlier.Reveal() != c.earlierVariable {
+			t.Errorf("%q: older daemons get %q and %q", c.text, file.Earlier.Reveal(), variable.Earlier.Reveal())
 		}
 		for _, p := range []Passphrase{file, variable} {
-			if !slices.Contains(p.Spellings, c.earlierFile) || !slices.Contains(p.Spellings, c.earlierVariable) {
-				t.Errorf("%q: the spellings %q do not open all earlier backups", c.text, p.Spellings)
+			spellings := secret.RevealAll(p.Spellings)
+			if !slices.Contains(spellings, c.earlierFile) || !slices.Contains(spellings, c.earlierVariable) {
+				t.Errorf("%q: the spellings %q do not open all earlier backups", c.text, spellings)
 			}
 		}
 	}

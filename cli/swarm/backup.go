@@ -63,7 +63,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if len(passphrase.Earlier) < minPassphrase {
+	if len(passphrase.Earlier.Reveal()) < minPassphrase {
 		return fmt.Errorf("the passphrase is too short: whoever guesses it has all secrets of the cluster; use %d characters or more", minPassphrase)
 	}
 	response, err := cli.Send(ctx, http.MethodGet, "/shoal/backup", "", nil)

@@ -10,6 +10,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/internal/backup"
+	"shoal/internal/secret"
 )
 
 // Backups are sealed and opened here, so that the daemon never sees a passphrase.
@@ -65,7 +66,7 @@ func withBackup(cli *command.CLI, in command.Input, use func(plain *openedBackup
 	if err != nil {
 		return err
 	}
-	plain, err := unsealBackup(r, passphrase.Spellings...)
+	plain, err := unsealBackup(r, secret.RevealAll(passphrase.Spellings)...)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/internal/atomicfile"
+	"shoal/internal/secret"
 )
 
 // journal has what a node must remember while it is in neither cluster, and for its way back. Everything else is
@@ -22,9 +23,10 @@ type journal struct {
 	Node     Node
 	Nodes    int // of the old cluster, when the move began
 	Managers []string
-	Token    string // lets managers join the old cluster
+	Token    secret.Value // lets managers join the old cluster
 	// Join is a manager of the new cluster, with a token; without one, this node begins the cluster.
-	Join, JoinToken string `json:",omitempty"`
+	Join      string       `json:",omitempty"`
+	JoinToken secret.Value `json:",omitzero"`
 	// Objects are those of the old cluster with the data of secrets. Once the new cluster has them, only the names of the
 	// services whose data is here remain.
 	Objects Objects

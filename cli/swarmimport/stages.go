@@ -15,6 +15,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/format"
+	"shoal/internal/secret"
 )
 
 // A node moves in three stages, and where it stands can be seen from its memberships: in the old cluster, in none, in
@@ -89,9 +90,9 @@ func interrupted(ctx context.Context, err error) error {
 func sameCluster(ctx context.Context, conn *client.Client, j *journal, token string) error {
 	own := j.JoinToken
 	if cluster, err := conn.SwarmInspect(ctx); err == nil { // workers cannot ask
-		own = cluster.JoinTokens.Manager
+		own = secret.New(cluster.JoinTokens.Manager)
 	}
-	if authority(own) != authority(token) {
+	if authority(own.Reveal()) != authority(token) {
 		return errors.New(`this node is in another new cluster than the one of --join: "shoal swarm leave --force" takes it out and stops what runs there; then run the same command again`)
 	}
 	return nil
@@ -138,7 +139,7 @@ func (s *importer) prepareMove(ctx context.Context, in command.Input, old *oldSw
 			before = n.Description.Hostname
 		}
 	}
-	j := &journal{Swarm: plan.Swarm, Node: plan.Nodes[i], Objects: plan.Objects, Token: state.Cluster.JoinTokens.Manager, Next: slices.Delete(slices.Clone(plan.Nodes), i, i+1)}
+	j := &journal{Swarm: plan.Swarm, Node: plan.Nodes[i], Objects: plan.Objects, Token: secret.New(state.Cluster.JoinTokens.Manager), Next: slices.Delete(slices.Clone(plan.Nodes), i, i+1)}
 	_, j.Nodes = remaining(state.Nodes, "")
 	for _, m := range state.Self.RemoteManagers {
 		if m.NodeID != state.Self.NodeID {
@@ -224,11 +225,11 @@ func (s *importer) useJoinFlags(in command.Input, j *journal) error {
 	if err != nil || in.Text("join") == "" {
 		return fmt.Errorf("--join %q: must be the address of a manager of the new cluster, such as 10.0.0.1:2377", in.Text("join"))
 	}
-	j.Join, j.JoinToken = address, in.Text("join-token")
-	if j.JoinToken == "" {
+	j.Join, j.JoinToken = address, secret.New(in.Text("join-token"))
+	if j.JoinToken.IsZero() {
 		return errors.New(`--join-token is missing: "shoal swarm join-token -q manager" prints it on a manager of the new cluster`)
 	}
-	if authority(j.JoinToken) == authority(j.Token) {
+	if authority(j.JoinToken.Reveal()) == authority(j.Token.Reveal()) {
 		return errors.New(`--join-token is that of the old cluster: "shoal swarm join-token -q manager" prints the new one's`)
 	}
 	return nil
@@ -248,7 +249,7 @@ func (s *importer) mayJoin(ctx context.Context, j *journal) error {
 	if err := reachable(ctx, j.Join); err != nil {
 		return err
 	}
-	role, err := s.checks.Token(ctx, j.Join, j.JoinToken)
+	role, err := s.checks.Token(ctx, j.Join, j.JoinToken.Reveal())
 	if errdefs.IsNotFound(err) {
 		return nil // a manager of an earlier release tells only who joins
 	}

@@ -14,6 +14,7 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/format"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
 	"shoal/task/volume/tree"
@@ -56,7 +57,7 @@ func withRepository(ctx context.Context, name string, plan api.BackupPlan, use f
 		return err
 	}
 	defer store.Close()
-	options := backup.Options{Volume: name, Passphrase: asReceived(plan.Passphrase), OtherPassphrases: otherSpellings(plan)}
+	options := backup.Options{Volume: name, Passphrase: secret.New(asReceived(plan.Passphrase.Reveal())), OtherPassphrases: secret.NewAll(otherSpellings(plan))}
 	repository, err := backup.Open(ctx, store, options)
 	if errors.Is(err, fs.ErrPermission) && plan.IsDirectory() {
 		return fmt.Errorf("%w; the daemon writes backups that only root can read: run this as root, or on a copy that you own", err)
@@ -73,7 +74,7 @@ func withRepository(ctx context.Context, name string, plan api.BackupPlan, use f
 func otherSpellings(plan api.BackupPlan) (others []string) {
 	for _, spelling := range plan.Spellings {
 		if spelling != plan.Passphrase {
-			others = append(others, asReceived(spelling))
+			others = append(others, asReceived(spelling.Reveal()))
 		}
 	}
 	return others

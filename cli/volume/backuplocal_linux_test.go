@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
 )
 
 // TestPassphraseThatIsNotUTF8 opens a repository with the passphrase of a terminal that uses Latin-1.
 func TestPassphraseThatIsNotUTF8(t *testing.T) {
-	plan := api.BackupPlan{Target: api.BackupTarget{URL: t.TempDir()}, Passphrase: "sesam \xf6\xf6ffne dich"}
+	plan := api.BackupPlan{Target: api.BackupTarget{URL: t.TempDir()}, Passphrase: secret.New("sesam \xf6\xf6ffne dich")}
 	request, err := json.Marshal(plan)
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // targetFlags say how to get into a target.
@@ -44,7 +45,7 @@ func readKey(path string) (string, error) {
 
 // readTarget returns the target at a URL, with the credentials from the flags and the environment.
 func readTarget(in command.Input, url string) (api.BackupTarget, error) {
-	t := api.BackupTarget{URL: strings.TrimSpace(url), SSHKey: in.Text("ssh-key"), SSHHostKey: in.Text("ssh-host-key")}
+	t := api.BackupTarget{URL: strings.TrimSpace(url), SSHKey: secret.New(in.Text("ssh-key")), SSHHostKey: in.Text("ssh-host-key")}
 	if t.URL == "" {
 		return t, errors.New("the TARGET is empty: name a directory, ssh://USER@HOST/PATH or s3://BUCKET/PREFIX")
 	}
@@ -55,10 +56,10 @@ func readTarget(in command.Input, url string) (api.BackupTarget, error) {
 	t.S3Region = cmp.Or(in.Text("s3-region"), command.Env("AWS_REGION", command.Env("AWS_DEFAULT_REGION", "")))
 	t.S3Addressing = flags.Get[api.S3Addressing](in.Set, "s3-addressing")
 	t.S3AccessKey = command.Env("AWS_ACCESS_KEY_ID", "")
-	t.S3SecretKey = command.Env("AWS_SECRET_ACCESS_KEY", "")
-	t.S3Token = command.Env("AWS_SESSION_TOKEN", "")
+	t.S3SecretKey = secret.New(command.Env("AWS_SECRET_ACCESS_KEY", ""))
+	t.S3Token = secret.New(command.Env("AWS_SESSION_TOKEN", ""))
 	t.Certificates = in.Text("s3-ca")
-	if t.S3AccessKey == "" || t.S3SecretKey == "" {
+	if t.S3AccessKey == "" || t.S3SecretKey.IsZero() {
 		return t, errors.New("an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of this command")
 	}
 	return t, nil

@@ -11,11 +11,13 @@ import (
 	"github.com/mholt/acmez/v3"
 
 	"shoal/cluster/store"
+	"shoal/internal/secret"
 )
 
 // Answer is a certificate for a router.
 type Answer struct {
-	Chain, Key string // PEM
+	Chain string       // PEM
+	Key   secret.Value // PEM
 	// Again is how long the router may use it before it asks again; 0: it must always ask.
 	Again time.Duration
 }
@@ -154,7 +156,7 @@ func (m *Manager) localCertificate(ctx context.Context, name string) (*pair, err
 }
 
 func (p *pair) answer(again time.Duration) Answer {
-	return Answer{Chain: string(p.chainPEM()), Key: string(p.keyPEM), Again: again}
+	return Answer{Chain: string(p.chainPEM()), Key: secret.New(string(p.keyPEM)), Again: again}
 }
 
 // Challenge returns what an authority wants to read at /.well-known/acme-challenge/TOKEN of a

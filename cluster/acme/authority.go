@@ -22,6 +22,8 @@ import (
 	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
+
+	"shoal/internal/secret"
 )
 
 // LetsEncrypt is the directory of the default authority.
@@ -160,7 +162,7 @@ func retryAfter(h http.Header) time.Duration {
 
 // savedAccount is an account in the storage.
 type savedAccount struct {
-	Key     string // PEM
+	Key     secret.Value // PEM
 	Account acme.Account
 }
 
@@ -210,7 +212,7 @@ func (a *authority) load(ctx context.Context) (acme.Account, crypto.Signer, erro
 	if err := json.Unmarshal(data, &s); err != nil {
 		return s.Account, nil, err
 	}
-	key, err := certmagic.PEMDecodePrivateKey([]byte(s.Key))
+	key, err := certmagic.PEMDecodePrivateKey([]byte(s.Key.Reveal()))
 	s.Account.PrivateKey = key
 	return s.Account, key, err
 }
@@ -221,7 +223,7 @@ func (a *authority) save(ctx context.Context, key crypto.Signer, account acme.Ac
 		return err
 	}
 	account.PrivateKey = nil
-	data, err := json.Marshal(savedAccount{string(text), account})
+	data, err := json.Marshal(savedAccount{secret.New(string(text)), account})
 	if err != nil {
 		return err
 	}

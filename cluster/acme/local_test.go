@@ -34,7 +34,7 @@ func TestNameWithoutRoute(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		p, err := parsePair([]byte(a.Chain + a.Key))
+		p, err := parsePair([]byte(a.Chain + a.Key.Reveal()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestLocal(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}
-			p, err := parsePair([]byte(a.Chain + a.Key))
+			p, err := parsePair([]byte(a.Chain + a.Key.Reveal()))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -135,7 +135,7 @@ func TestUserSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, err := m.Certificate(t.Context(), "www.shoal.dev", "")
-	if err != nil || a.Chain != f.leaf+f.middle || a.Key != f.key {
+	if err != nil || a.Chain != f.leaf+f.middle || a.Key.Reveal() != f.key {
 		t.Errorf("%+v, %v", a, err)
 	}
 	if st := status(t, m, "www.shoal.dev"); st.Source != FromSecret || st.Problem != "" || st.Until.IsZero() {
@@ -144,8 +144,8 @@ func TestUserSecret(t *testing.T) {
 	patterns := newLocal(t, s, map[string]Wanted{"*": {Secret: "tls"}, "*.other.dev": {Internal: true}})
 	for name, want := range map[string]bool{"www.shoal.dev": true, "x.shoal.dev": true, "": true, "x.y.dev": false, "x.other.dev": false} {
 		a, err := patterns.Certificate(t.Context(), name, "")
-		if err != nil || (a.Key == f.key) != want {
-			t.Errorf("a route without a host, %q: user's certificate %v, %v", name, a.Key == f.key, err)
+		if err != nil || (a.Key.Reveal() == f.key) != want {
+			t.Errorf("a route without a host, %q: user's certificate %v, %v", name, a.Key.Reveal() == f.key, err)
 		}
 	}
 	if st := status(t, patterns, "*"); st.Source != FromSecret || st.Problem != "" {

@@ -19,7 +19,7 @@ func certified(w *world, m *Manager, name string) *pair {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	p, err := parsePair([]byte(a.Chain + a.Key))
+	p, err := parsePair([]byte(a.Chain + a.Key.Reveal()))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestRefusal(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	a, err := m.Certificate(t.Context(), "blocked.test", "")
-	if err != nil || a.Again != againSoon || CheckSecret([]byte(a.Key+a.Chain), "blocked.test", time.Now()) != nil {
+	if err != nil || a.Again != againSoon || CheckSecret([]byte(a.Key.Reveal()+a.Chain), "blocked.test", time.Now()) != nil {
 		t.Errorf("%+v, %v", a, err)
 	}
 }

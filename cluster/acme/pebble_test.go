@@ -152,7 +152,7 @@ func (w *world) startTLS() int {
 			if err != nil {
 				return nil, err
 			}
-			c, err := tls.X509KeyPair([]byte(a.Chain), []byte(a.Key))
+			c, err := tls.X509KeyPair([]byte(a.Chain), []byte(a.Key.Reveal()))
 			w.overTLS.Add(1)
 			return &c, err
 		},

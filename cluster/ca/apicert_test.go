@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"shoal/internal/secret"
 )
 
 // TestClientCertificates: client certificates work only for the API, and node
@@ -23,7 +25,7 @@ func TestClientCertificates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := NewCredentials(Bundle{CAPEM: r.CertPEM(), CertPEM: cert, KeyPEM: key}); err == nil {
+		if _, err := NewCredentials(Bundle{CAPEM: r.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)}); err == nil {
 			t.Error("a client's certificate makes a node")
 		}
 		chain, err := ParseCertificates(cert)

@@ -18,6 +18,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/seal"
+	"shoal/internal/secret"
 )
 
 func newRoot(t testing.TB, cluster string) *Root {
@@ -39,7 +40,7 @@ func issue(t *testing.T, root *Root, id Identity, now time.Time) Bundle {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: key}
+	return Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)}
 }
 
 func TestSecrets(t *testing.T) {
@@ -334,7 +335,7 @@ func saveAndLoad(t *testing.T, key *seal.Key) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if plain, _ := pem.Decode(renewed.KeyPEM); bytes.Contains(raw, renewed.KeyPEM[40:80]) || bytes.Contains(raw, plain.Bytes[:20]) {
+		if plain, _ := pem.Decode(renewed.KeyPEM.Reveal()); bytes.Contains(raw, renewed.KeyPEM.Reveal()[40:80]) || bytes.Contains(raw, plain.Bytes[:20]) {
 			t.Error("the key is legible")
 		}
 		if _, err := Load(dir, nil); !errors.Is(err, ErrKeySealed) {
@@ -353,9 +354,9 @@ func saveAndLoad(t *testing.T, key *seal.Key) {
 	}
 	next := issue(t, root, id, time.Now())
 	if key != nil {
-		next.KeyPEM = pem.EncodeToMemory(&pem.Block{Type: sealedKeyBlock, Bytes: key.Seal(keyPlace, next.KeyPEM)})
+		next.KeyPEM = secret.NewBytes(pem.EncodeToMemory(&pem.Block{Type: sealedKeyBlock, Bytes: key.Seal(keyPlace, next.KeyPEM.Reveal())}))
 	}
-	write(nextKeyFile, next.KeyPEM)
+	write(nextKeyFile, next.KeyPEM.Reveal())
 	if _, err := Load(dir, key); err != nil {
 		t.Errorf("after the key was written: %v", err)
 	}

@@ -11,13 +11,15 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/secret"
 )
 
 // Bundle is the key material of one node as stored on disk.
 type Bundle struct {
 	CAPEM   []byte // the trusted roots: one, or two during a root rotation
 	CertPEM []byte // the node's certificate, then any intermediates
-	KeyPEM  []byte
+	KeyPEM  secret.Bytes
 }
 
 // Credentials is a node's identity in use. It can be replaced while connections are
@@ -68,7 +70,7 @@ func parseBundle(b Bundle) (*material, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read node certificate: %w", err)
 	}
-	key, err := parseKey(b.KeyPEM)
+	key, err := parseKey(b.KeyPEM.Reveal())
 	if err != nil {
 		return nil, fmt.Errorf("read node key: %w", err)
 	}

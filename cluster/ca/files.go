@@ -12,6 +12,7 @@ import (
 
 	"shoal/cluster/seal"
 	"shoal/internal/atomicfile"
+	"shoal/internal/secret"
 )
 
 // The files in a node's tls directory.
@@ -36,7 +37,7 @@ func Save(dir string, b Bundle, key *seal.Key) error {
 		return fmt.Errorf("save key material in %s: %w", dir, err)
 	}
 	if key != nil {
-		b.KeyPEM = pem.EncodeToMemory(&pem.Block{Type: sealedKeyBlock, Bytes: key.Seal(keyPlace, b.KeyPEM)})
+		b.KeyPEM = secret.NewBytes(pem.EncodeToMemory(&pem.Block{Type: sealedKeyBlock, Bytes: key.Seal(keyPlace, b.KeyPEM.Reveal())}))
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make tls directory: %w", err)
@@ -44,7 +45,7 @@ func Save(dir string, b Bundle, key *seal.Key) error {
 	for _, f := range []struct {
 		name string
 		data []byte
-	}{{caFile, b.CAPEM}, {nextKeyFile, b.KeyPEM}, {certFile, b.CertPEM}} {
+	}{{caFile, b.CAPEM}, {nextKeyFile, b.KeyPEM.Reveal()}, {certFile, b.CertPEM}} {
 		if err := atomicfile.Write(filepath.Join(dir, f.name), f.data, 0o600); err != nil {
 			return fmt.Errorf("save %s: %w", f.name, err)
 		}
@@ -116,7 +117,8 @@ func Load(dir string, key *seal.Key) (*Credentials, error) {
 		if err != nil {
 			return nil, fmt.Errorf("load key material: %w", err)
 		}
-		b.KeyPEM, err = openKey(data, key)
+		keyPEM, err := openKey(data, key)
+		b.KeyPEM = secret.NewBytes(keyPEM)
 		if err != nil {
 			firstErr = errors.Join(firstErr, err)
 			continue

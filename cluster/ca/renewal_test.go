@@ -17,6 +17,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"pgregory.net/rapid"
+
+	"shoal/internal/secret"
 )
 
 var worker = Identity{NodeID: "w1", Role: RoleWorker, ClusterID: "c1"}
@@ -33,7 +35,7 @@ func credentials(t testing.TB, root *Root, id Identity, validity time.Duration, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	creds, err := NewCredentials(Bundle{CAPEM: pemOf(append([]*Root{root}, trusted...)...), CertPEM: cert, KeyPEM: key})
+	creds, err := NewCredentials(Bundle{CAPEM: pemOf(append([]*Root{root}, trusted...)...), CertPEM: cert, KeyPEM: secret.NewBytes(key)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +152,7 @@ func TestCrossSigning(t *testing.T) {
 		{"whoever trusts the old one, with the intermediate", pemOf(old), slices.Concat(cert, crossSigned), true},
 		{"whoever trusts the old one, without", pemOf(old), cert, false},
 	} {
-		creds, err := NewCredentials(Bundle{CAPEM: c.roots, CertPEM: c.cert, KeyPEM: key})
+		creds, err := NewCredentials(Bundle{CAPEM: c.roots, CertPEM: c.cert, KeyPEM: secret.NewBytes(key)})
 		if (err == nil) != c.ok {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -159,7 +161,7 @@ func TestCrossSigning(t *testing.T) {
 		}
 	}
 
-	creds, err := NewCredentials(Bundle{CAPEM: pemOf(old, next), CertPEM: slices.Concat(cert, crossSigned), KeyPEM: key})
+	creds, err := NewCredentials(Bundle{CAPEM: pemOf(old, next), CertPEM: slices.Concat(cert, crossSigned), KeyPEM: secret.NewBytes(key)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/seal"
 	"shoal/internal/api"
 	"shoal/internal/notify"
+	"shoal/internal/secret"
 )
 
 const (
@@ -164,7 +165,7 @@ func (k *Renewer) replace(ctx context.Context) error {
 		// certificate.
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("this node is a %s, and is to become a %s first", have, id.Role))
 	}
-	b.KeyPEM = key
+	b.KeyPEM = secret.NewBytes(key)
 	if err := k.use(b); err != nil {
 		return err
 	}
@@ -202,7 +203,7 @@ func (k *Renewer) signOwn(cl *api.Cluster) error {
 		held = append(held, api.RootCA{Cert: r.Cert, Key: r.Key})
 	}
 	for _, h := range held {
-		root, err := ParseRoot(h.Cert, h.Key)
+		root, err := ParseRoot(h.Cert, h.Key.Reveal())
 		if err != nil {
 			return fmt.Errorf("read the cluster's root: %w", err)
 		}

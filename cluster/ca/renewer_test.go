@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // office plays the managers: it signs, or does not answer.
@@ -76,7 +77,7 @@ func (o *office) renewer() *Renewer {
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	b.KeyPEM = key
+	b.KeyPEM = secret.NewBytes(key)
 	creds, err := NewCredentials(b)
 	if err != nil {
 		o.t.Fatal(err)
@@ -264,7 +265,7 @@ func TestAManagerSignsForItselfOnlyAtTheEnd(t *testing.T) {
 			asked++
 			return &api.Cluster{
 				Spec:   swarm.Spec{CAConfig: swarm.CAConfig{NodeCertExpiry: o.life}},
-				RootCA: api.RootCA{Cert: o.root.CertPEM(), Key: key},
+				RootCA: api.RootCA{Cert: o.root.CertPEM(), Key: secret.NewBytes(key)},
 			}, nil
 		}
 		o.err, o.proof = errdefs.ErrUnavailable, errdefs.ErrUnavailable

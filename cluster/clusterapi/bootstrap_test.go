@@ -116,7 +116,7 @@ func TestMergeCluster(t *testing.T) {
 	}
 	want := before.Spec
 	want.EncryptionConfig.AutoLockManagers, want.CAConfig.NodeCertExpiry = true, 48*time.Hour
-	if now := w.View().Cluster(); !specs.Same(now.Spec, want) || now.Lock.Key == "" && now.Lock.Pending == "" {
+	if now := w.View().Cluster(); !specs.Same(now.Spec, want) || now.Lock.Key.IsZero() && now.Lock.Pending.IsZero() {
 		t.Errorf("got %+v, lock %+v", now.Spec, now.Lock)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 // proven creates a node's proof on a connection to a manager, and returns the manager's
@@ -61,13 +62,13 @@ func TestASleeperComesBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		manager, err := ca.NewCredentials(ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: key})
+		manager, err := ca.NewCredentials(ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		take := func(adm *clusterapi.NodeCredentials, key []byte) *ca.Credentials {
 			t.Helper()
-			creds, err := ca.NewCredentials(ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: key})
+			creds, err := ca.NewCredentials(ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: secret.NewBytes(key)})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -163,7 +163,7 @@ func issuer(cl *api.Cluster) (root *ca.Root, suffix []byte, err error) {
 	if r := cl.RootCA.Rotation; r != nil && r.Stage == api.RotationIssue {
 		signer, suffix = api.RootCA{Cert: r.Cert, Key: r.Key}, r.CrossSigned
 	}
-	if root, err = ca.ParseRoot(signer.Cert, signer.Key); err != nil {
+	if root, err = ca.ParseRoot(signer.Cert, signer.Key.Reveal()); err != nil {
 		return nil, nil, fmt.Errorf("read the cluster's root: %w", err)
 	}
 	return root, suffix, nil

@@ -19,6 +19,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/audit"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 	"shoal/lb/routeapi"
 	"shoal/service/specs"
 )
@@ -116,8 +117,8 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 			cl.JoinTokens.Manager = rotated(cl.JoinTokens.Manager, manager)
 			cl.ExtraTokens = withoutRole(cl.ExtraTokens, swarm.NodeRoleManager)
 		}
-		cl.Lock = nextLock(cl.Lock, spec.EncryptionConfig.AutoLockManagers, flags.RotateManagerUnlockKey, key)
-		if cl.Lock.Pending != "" && len(cl.Lock.Previous) >= maxPreviousKeys {
+		cl.Lock = nextLock(cl.Lock, spec.EncryptionConfig.AutoLockManagers, flags.RotateManagerUnlockKey, secret.New(key))
+		if !cl.Lock.Pending.IsZero() && len(cl.Lock.Previous) >= maxPreviousKeys {
 			return tooManyKeys()
 		}
 		return tx.Put(cl)

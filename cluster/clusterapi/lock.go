@@ -11,6 +11,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 )
 
 // maxPreviousKeys limits the unlock keys that are kept for managers which do not have a
@@ -27,39 +28,39 @@ func foundingLock(locked bool, key string) api.Lock {
 	if !locked {
 		return api.Lock{}
 	}
-	return api.Lock{Epoch: 1, Key: key}
+	return api.Lock{Epoch: 1, Key: secret.New(key)}
 }
 
 // nextLock returns the lock after an update of the cluster. A new key is pending until
 // a user has read it.
-func nextLock(l api.Lock, locked, rotate bool, fresh string) api.Lock {
+func nextLock(l api.Lock, locked, rotate bool, fresh secret.Value) api.Lock {
 	switch {
 	case !locked:
-		l.Pending = ""
-		return replaceKey(l, "")
-	case l.Key == "" && l.Pending == "", rotate:
+		l.Pending = secret.Value{}
+		return replaceKey(l, secret.Value{})
+	case l.Key.IsZero() && l.Pending.IsZero(), rotate:
 		l.Pending = fresh
 	}
 	return l
 }
 
 // activateKey returns the lock after a user has read a key.
-func activateKey(l api.Lock, key string) api.Lock {
-	if l.Pending == "" || l.Pending != key {
+func activateKey(l api.Lock, key secret.Value) api.Lock {
+	if l.Pending.IsZero() || l.Pending != key {
 		return l
 	}
-	l.Pending = ""
+	l.Pending = secret.Value{}
 	return replaceKey(l, key)
 }
 
 // replaceKey makes key the unlock key; "" unlocks the managers.
-func replaceKey(l api.Lock, key string) api.Lock {
+func replaceKey(l api.Lock, key secret.Value) api.Lock {
 	if l.Key == key {
 		return l
 	}
 	next := api.Lock{Epoch: l.Epoch + 1, Key: key, Previous: l.Previous}
-	if l.Key != "" {
-		next.Previous = append([]string{l.Key}, l.Previous...)
+	if !l.Key.IsZero() {
+		next.Previous = append([]secret.Value{l.Key}, l.Previous...)
 	}
 	return next
 }
@@ -86,11 +87,11 @@ func UnlockKey(c *control.Control) (UnlockKeys, error) {
 	if cl == nil {
 		return UnlockKeys{}, control.ErrNoCluster
 	}
-	out := UnlockKeys{swarm.UnlockKeyResponse{UnlockKey: cl.Lock.Key}, cl.Lock.Previous}
-	if next := cl.Lock.Pending; next != "" {
-		out.UnlockKey = next
-		if cl.Lock.Key != "" {
-			out.PreviousKeys = append([]string{cl.Lock.Key}, cl.Lock.Previous...)
+	out := UnlockKeys{swarm.UnlockKeyResponse{UnlockKey: cl.Lock.Key.Reveal()}, secret.RevealAll(cl.Lock.Previous)}
+	if next := cl.Lock.Pending; !next.IsZero() {
+		out.UnlockKey = next.Reveal()
+		if !cl.Lock.Key.IsZero() {
+			out.PreviousKeys = secret.RevealAll(append([]secret.Value{cl.Lock.Key}, cl.Lock.Previous...))
 		}
 	}
 	return out, nil
@@ -98,7 +99,7 @@ func UnlockKey(c *control.Control) (UnlockKeys, error) {
 
 // UnlockKeyShown makes a pending key take effect, once the client has received it.
 func UnlockKeyShown(ctx context.Context, c *control.Control, key string) error {
-	return changeLock(ctx, c, func(l api.Lock) api.Lock { return activateKey(l, key) })
+	return changeLock(ctx, c, func(l api.Lock) api.Lock { return activateKey(l, secret.New(key)) })
 }
 
 // RetireUnlockKeys deletes the previous keys once every manager has taken the lock of

@@ -14,12 +14,13 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 func TestNextLock(t *testing.T) {
-	locked := api.Lock{Epoch: 4, Key: "k4", Previous: []string{"k3"}}
-	open := api.Lock{Epoch: 5, Previous: []string{"k4", "k3"}}
-	pending := api.Lock{Epoch: 4, Key: "k4", Pending: "k5", Previous: []string{"k3"}}
+	locked := api.Lock{Epoch: 4, Key: secret.New("k4"), Previous: secret.NewAll([]string{"k3"})}
+	open := api.Lock{Epoch: 5, Previous: secret.NewAll([]string{"k4", "k3"})}
+	pending := api.Lock{Epoch: 4, Key: secret.New("k4"), Pending: secret.New("k5"), Previous: secret.NewAll([]string{"k3"})}
 	for _, c := range []struct {
 		name           string
 		from           api.Lock
@@ -28,23 +29,23 @@ func TestNextLock(t *testing.T) {
 	}{
 		{"never locked", api.Lock{}, false, false, api.Lock{}},
 		{"nothing to rotate", api.Lock{}, false, true, api.Lock{}},
-		{"turned on", api.Lock{}, true, false, api.Lock{Pending: "new"}},
+		{"turned on", api.Lock{}, true, false, api.Lock{Pending: secret.New("new")}},
 		{"stays on", locked, true, false, locked},
-		{"rotated", locked, true, true, api.Lock{Epoch: 4, Key: "k4", Pending: "new", Previous: []string{"k3"}}},
-		{"rotated before it was shown", pending, true, true, api.Lock{Epoch: 4, Key: "k4", Pending: "new", Previous: []string{"k3"}}},
+		{"rotated", locked, true, true, api.Lock{Epoch: 4, Key: secret.New("k4"), Pending: secret.New("new"), Previous: secret.NewAll([]string{"k3"})}},
+		{"rotated before it was shown", pending, true, true, api.Lock{Epoch: 4, Key: secret.New("k4"), Pending: secret.New("new"), Previous: secret.NewAll([]string{"k3"})}},
 		{"not shown yet", pending, true, false, pending},
 		{"turned off", locked, false, false, open},
 		{"turned off before it was shown", pending, false, false, open},
-		{"turned on again", open, true, false, api.Lock{Epoch: 5, Pending: "new", Previous: []string{"k4", "k3"}}},
+		{"turned on again", open, true, false, api.Lock{Epoch: 5, Pending: secret.New("new"), Previous: secret.NewAll([]string{"k4", "k3"})}},
 	} {
-		if got := clusterapi.NextLock(c.from, c.locked, c.rotate, "new"); !reflect.DeepEqual(got, c.want) {
+		if got := clusterapi.NextLock(c.from, c.locked, c.rotate, secret.New("new")); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
 		}
 	}
-	if got, want := clusterapi.ActivateKey(pending, "k5"), (api.Lock{Epoch: 5, Key: "k5", Previous: []string{"k4", "k3"}}); !reflect.DeepEqual(got, want) {
+	if got, want := clusterapi.ActivateKey(pending, secret.New("k5")), (api.Lock{Epoch: 5, Key: secret.New("k5"), Previous: secret.NewAll([]string{"k4", "k3"})}); !reflect.DeepEqual(got, want) {
 		t.Errorf("shown: %+v, want %+v", got, want)
 	}
-	if got := clusterapi.ActivateKey(pending, "k4"); !reflect.DeepEqual(got, pending) {
+	if got := clusterapi.ActivateKey(pending, secret.New("k4")); !reflect.DeepEqual(got, pending) {
 		t.Errorf("another key was shown: %+v", got)
 	}
 }
@@ -69,7 +70,7 @@ func TestAutolock(t *testing.T) {
 		}
 		return k
 	}
-	force := func() string { return w.View().Cluster().Lock.Key }
+	force := func() string { return w.View().Cluster().Lock.Key.Reveal() }
 	if k := show(); k.UnlockKey != "" || force() != "" {
 		t.Fatalf("a key before there is a lock: %+v", k)
 	}

@@ -15,6 +15,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 )
 
 // The root is rotated in three steps, and each begins when every node has confirmed the
@@ -36,7 +37,7 @@ func changeRoot(c *control.Control, cl *api.Cluster, old swarm.CAConfig) error {
 	if !own && conf.ForceRotate == old.ForceRotate {
 		return nil
 	}
-	current, err := ca.ParseRoot(cl.RootCA.Cert, cl.RootCA.Key)
+	current, err := ca.ParseRoot(cl.RootCA.Cert, cl.RootCA.Key.Reveal())
 	if err != nil {
 		return fmt.Errorf("read the cluster's root: %w", err)
 	}
@@ -67,7 +68,7 @@ func changeRoot(c *control.Control, cl *api.Cluster, old swarm.CAConfig) error {
 	if err != nil {
 		return err
 	}
-	cl.RootCA.Rotation = &api.RootRotation{Cert: next.CertPEM(), Key: key, CrossSigned: crossSigned, Stage: api.RotationTrust}
+	cl.RootCA.Rotation = &api.RootRotation{Cert: next.CertPEM(), Key: secret.NewBytes(key), CrossSigned: crossSigned, Stage: api.RotationTrust}
 	return nil
 }
 

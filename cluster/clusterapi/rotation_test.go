@@ -23,6 +23,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 func tlsNode(id string, roots []byte, issuer []byte) *api.Node {
@@ -67,9 +68,9 @@ func TestNextRotation(t *testing.T) {
 		{"of a third root", api.RotationIssue, []*api.Node{tlsNode("a", both, third)}, "", "a"},
 		{"all certificates", api.RotationIssue, []*api.Node{tlsNode("a", both, next), tlsNode("b", both, next)}, "", ""},
 	} {
-		cl := &api.Cluster{RootCA: api.RootCA{Cert: old, Key: []byte("old key"), Epoch: 4}}
+		cl := &api.Cluster{RootCA: api.RootCA{Cert: old, Key: secret.NewBytes([]byte("old key")), Epoch: 4}}
 		if c.stage != "" {
-			cl.RootCA.Rotation = &api.RootRotation{Cert: next, Key: []byte("next key"), Stage: c.stage}
+			cl.RootCA.Rotation = &api.RootRotation{Cert: next, Key: secret.NewBytes([]byte("next key")), Stage: c.stage}
 		}
 		got, waiting := clusterapi.NextRotation(cl, c.nodes)
 		if strings.Join(waiting, " ") != c.wait {
@@ -81,7 +82,7 @@ func TestNextRotation(t *testing.T) {
 				t.Errorf("%s: %+v", c.name, got.RootCA)
 			}
 		case c.want == "":
-			if r := got.RootCA; r.Rotation != nil || !bytes.Equal(r.Cert, next) || string(r.Key) != "next key" || r.Epoch != 5 {
+			if r := got.RootCA; r.Rotation != nil || !bytes.Equal(r.Cert, next) || string(r.Key.Reveal()) != "next key" || r.Epoch != 5 {
 				t.Errorf("%s: %+v", c.name, r)
 			}
 		case got == nil || got.RootCA.Rotation == nil || got.RootCA.Rotation.Stage != c.want || cl.RootCA.Rotation.Stage != c.stage:
@@ -129,7 +130,7 @@ func TestRotationKeepsEveryPairTogether(t *testing.T) {
 			if err != nil {
 				rt.Fatalf("join: %v", err)
 			}
-			creds, err := ca.NewCredentials(ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: key})
+			creds, err := ca.NewCredentials(ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: secret.NewBytes(key)})
 			if err != nil {
 				rt.Fatalf("join: %v", err)
 			}
@@ -155,7 +156,7 @@ func TestRotationKeepsEveryPairTogether(t *testing.T) {
 				if err != nil {
 					rt.Fatalf("renew: %v", err)
 				}
-				if err := n.creds.Replace(ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: key}); err != nil {
+				if err := n.creds.Replace(ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: secret.NewBytes(key)}); err != nil {
 					rt.Fatalf("renew: %v", err)
 				}
 			}
@@ -331,7 +332,7 @@ func TestTheRootsKeyIsShownToNobody(t *testing.T) {
 		t.Fatal("asking for the same root began again")
 	}
 	back := shown.Spec
-	back.CAConfig.SigningCACert, back.CAConfig.SigningCAKey = string(cl.RootCA.Cert), string(cl.RootCA.Key)
+	back.CAConfig.SigningCACert, back.CAConfig.SigningCAKey = string(cl.RootCA.Cert), string(cl.RootCA.Key.Reveal())
 	if err := clusterapi.Update(t.Context(), w.Control, w.View().Cluster().Version, back, swarm.UpdateFlags{}); err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/internal/secret"
 )
 
 var trials = flag.Int("trials", 3, "how often a real host dies, and half the seconds it starves")
@@ -162,7 +163,7 @@ func (hs *hosts) certify(root *ca.Root, h *host) {
 	if err != nil {
 		hs.t.Fatal(err)
 	}
-	if err := ca.Save(filepath.Join(hs.dirs, h.id), ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: key}, nil); err != nil {
+	if err := ca.Save(filepath.Join(hs.dirs, h.id), ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)}, nil); err != nil {
 		hs.t.Fatal(err)
 	}
 }

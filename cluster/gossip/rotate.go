@@ -7,6 +7,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/notify"
+	"shoal/internal/secret"
 )
 
 const (
@@ -69,11 +70,11 @@ func rotate(ctx context.Context, s *store.Store) (wait time.Duration, err error)
 			return nil
 		}
 		var next []Key
-		if next, wait = NextKeys(c.GossipKeys, c.GossipStep, c.GossipKeysSince, time.Now()); next == nil {
+		if next, wait = NextKeys(secret.RevealAllBytes(c.GossipKeys), c.GossipStep, c.GossipKeysSince, time.Now()); next == nil {
 			return nil
 		}
 		c = c.CloneForSystemUpdate()
-		c.GossipKeys = next
+		c.GossipKeys = secret.NewAllBytes(next)
 		c.GossipKeysSince, c.GossipStep = time.Now().UTC(), c.GossipStep+1
 		return tx.Put(c)
 	})

@@ -8,6 +8,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // TestRotation follows the keys for three days: at every step a node that still has
@@ -49,7 +50,7 @@ func TestRotationKeepsItsTimeUnderAnotherLeader(t *testing.T) {
 	for age, keys := range map[time.Duration]int{23 * time.Hour: 1, 25 * time.Hour: 2} {
 		s := store.New()
 		err := s.Update(t.Context(), func(tx *store.Tx) error {
-			return tx.Put(&api.Cluster{Meta: api.Meta{ID: "c"}, GossipKeys: []Key{NewKey()}, GossipKeysSince: time.Now().Add(-age)})
+			return tx.Put(&api.Cluster{Meta: api.Meta{ID: "c"}, GossipKeys: []secret.Bytes{secret.NewBytes(NewKey())}, GossipKeysSince: time.Now().Add(-age)})
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // init creates a cluster with this node as its first manager.
@@ -102,7 +103,7 @@ func (l *nodeLoop) newCluster(req swarm.InitRequest, id *Identity, desc swarm.No
 	token := func() string { return ca.Token{Digest: ca.Digest(root.Cert), Secret: ca.NewSecret()}.String() }
 	first, err := clusterapi.Bootstrap(clusterapi.BootstrapConfig{
 		Request: req, ClusterID: id.ClusterID, NodeID: id.NodeID, IngressID: api.NewID(),
-		RootCA: api.RootCA{Cert: root.CertPEM(), Key: rootKey}, Key: keyID,
+		RootCA: api.RootCA{Cert: root.CertPEM(), Key: secret.NewBytes(rootKey)}, Key: keyID,
 		JoinTokens:  swarm.JoinTokens{Worker: token(), Manager: token()},
 		UnlockKey:   seal.NewUnlockKey().String(),
 		Description: desc, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr, Ranges: ranges, IPv6: slices.Contains(l.machine.Features, api.FeatureIPv6),
@@ -112,13 +113,13 @@ func (l *nodeLoop) newCluster(req swarm.InitRequest, id *Identity, desc swarm.No
 		return nil, ca.Bundle{}, err
 	}
 	id.DataPathPort = first.Cluster.DataPathPort
-	first.Cluster.GossipKeys, first.Cluster.GossipKeysSince = []gossip.Key{gossip.NewKey()}, now.UTC()
+	first.Cluster.GossipKeys, first.Cluster.GossipKeysSince = []secret.Bytes{secret.NewBytes(gossip.NewKey())}, now.UTC()
 	who := ca.Identity{NodeID: id.NodeID, Role: ca.RoleManager, ClusterID: id.ClusterID}
 	cert, err := root.Sign(csr, who, first.Cluster.Spec.CAConfig.NodeCertExpiry, now)
 	if err != nil {
 		return nil, ca.Bundle{}, err
 	}
-	return first, ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: key}, nil
+	return first, ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)}, nil
 }
 
 // initialRoot returns a new root, or the one that the user provided.

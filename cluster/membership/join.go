@@ -18,6 +18,7 @@ import (
 	"shoal/cluster/nodenet"
 	"shoal/cluster/rpc"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // join adds this machine to an existing cluster.
@@ -73,7 +74,7 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 	}
 	id.NodeID, id.ClusterID, id.DataPathPort, id.Managers = adm.NodeID, adm.ClusterID, adm.DataPathPort, adm.Managers
 	id.Joining = adm.Role == swarm.NodeRoleManager
-	bundle := ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: key}
+	bundle := ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: secret.NewBytes(key)}
 	r, err := l.create(id, bundle, adm.Lock, cluster.Join, network)
 	if err != nil {
 		return errors.Join(err, l.stopAndClean())

@@ -44,10 +44,10 @@ func (id Identity) owner() seal.Owner { return seal.Owner{ClusterID: id.ClusterI
 
 func sealLock(l api.Lock) (seal.Lock, error) {
 	lock := seal.Lock{Epoch: l.Epoch}
-	if l.Key == "" {
+	if l.Key.IsZero() {
 		return lock, nil
 	}
-	key, err := seal.ParseUnlockKey(l.Key)
+	key, err := seal.ParseUnlockKey(l.Key.Reveal())
 	if err != nil {
 		return lock, fmt.Errorf("read the cluster's unlock key: %w", err)
 	}

@@ -29,7 +29,7 @@ func (m *Manager) KeepLocked(ctx context.Context) error {
 			return lockRetry
 		}
 		if changed {
-			m.cfg.Log.Info("the lock of the data key changed", zap.Bool("locked", c.Lock.Key != ""), zap.Uint64("epoch", c.Lock.Epoch))
+			m.cfg.Log.Info("the lock of the data key changed", zap.Bool("locked", !c.Lock.Key.IsZero()), zap.Uint64("epoch", c.Lock.Epoch))
 		}
 		return 0
 	}, api.KindCluster)

@@ -17,6 +17,7 @@ import (
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // openKeys loads this node's key material. For a locked manager it returns only the
@@ -147,7 +148,7 @@ func (m *Manager) demoteOthers(ctx context.Context) error {
 	err := m.cfg.Store.Update(ctx, func(tx *store.Tx) error {
 		if c := tx.Cluster(); c != nil {
 			c = c.CloneForSystemUpdate()
-			c.GossipKeys, c.GossipKeysSince, c.GossipStep = []gossip.Key{gossip.NewKey()}, time.Now().UTC(), 0
+			c.GossipKeys, c.GossipKeysSince, c.GossipStep = []secret.Bytes{secret.NewBytes(gossip.NewKey())}, time.Now().UTC(), 0
 			if err := tx.Put(c); err != nil {
 				return err
 			}

@@ -21,6 +21,7 @@ import (
 	"shoal/internal/atomicfile"
 	"shoal/internal/backup"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 )
 
 // Restore takes the place of the manager that saved a backup: it has that manager's
@@ -112,7 +113,7 @@ func (l *nodeLoop) certify(ctx context.Context, id *Identity, state *store.Store
 		return ca.Bundle{}, err
 	}
 	id.ClusterID, id.DataPathPort, id.Managers = adm.ClusterID, adm.DataPathPort, nil
-	return ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: key}, nil
+	return ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: secret.NewBytes(key)}, nil
 }
 
 // unpack creates the manager's files from a state.
@@ -170,7 +171,7 @@ func (l *nodeLoop) startRestored(lock api.Lock) (*Running, error) {
 	plan, err := l.openKeys(id)
 	if err == nil && plan.Locked != nil {
 		var key seal.UnlockKey
-		if key, err = seal.ParseUnlockKey(lock.Key); err == nil {
+		if key, err = seal.ParseUnlockKey(lock.Key.Reveal()); err == nil {
 			plan, err = l.unseal(plan.Locked, &key)
 		}
 	}

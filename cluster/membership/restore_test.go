@@ -113,7 +113,7 @@ func TestRestoreLocked(t *testing.T) {
 	if err != nil || plan.Locked == nil {
 		t.Fatalf("not locked: %+v, %v", plan, err)
 	}
-	key, err := seal.ParseUnlockKey(state.View().Cluster().Lock.Key)
+	key, err := seal.ParseUnlockKey(state.View().Cluster().Lock.Key.Reveal())
 	if err != nil {
 		t.Fatal(err)
 	}

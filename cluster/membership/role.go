@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/clusterapi"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // Role returns the role in the node's certificate. A locked node is a manager.
@@ -55,7 +56,7 @@ func (l *nodeLoop) startIn(old *Running, role swarm.NodeRole, adm *clusterapi.No
 	if err := id.save(l.dir); err != nil {
 		return err
 	}
-	bundle := ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: key}
+	bundle := ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: secret.NewBytes(key)}
 	plan, err := l.exchange(id, bundle, adm.Lock)
 	if err != nil {
 		return err

@@ -22,6 +22,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 	"shoal/network/underlay"
 )
 
@@ -57,7 +58,7 @@ func (c *behindWorker) issue(nodeID string, role ca.Role, at time.Time) *ca.Cred
 	c.must(err)
 	cert, err := c.root.Sign(csr, ca.Identity{NodeID: nodeID, Role: role, ClusterID: c.state.View().Cluster().ID}, time.Hour, at)
 	c.must(err)
-	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: c.root.CertPEM(), CertPEM: cert, KeyPEM: key})
+	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: c.root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)})
 	c.must(err)
 	c.put(&api.Node{Meta: api.Meta{ID: nodeID}, Role: swarm.NodeRoleWorker, Keys: []string{keyID}})
 	return creds
@@ -97,7 +98,7 @@ func newBehindWorker(t *testing.T) *behindWorker {
 	c.must(err)
 	key, err := c.root.KeyPEM()
 	c.must(err)
-	cl.Underlay, cl.RootCA = testUnderlay, api.RootCA{Cert: c.root.CertPEM(), Key: key}
+	cl.Underlay, cl.RootCA = testUnderlay, api.RootCA{Cert: c.root.CertPEM(), Key: secret.NewBytes(key)}
 	cl.JoinTokens.Worker = ca.Token{Digest: ca.Digest(c.root.Cert), Secret: ca.NewSecret()}.String()
 	c.put(cl)
 
@@ -153,7 +154,7 @@ func TestRenewExpiredOutside(t *testing.T) {
 	c.must(err)
 	bundle, err := RenewExpiredOutside(t.Context(), away, csr)
 	c.must(err)
-	bundle.KeyPEM = key
+	bundle.KeyPEM = secret.NewBytes(key)
 	c.must(away.Credentials.Replace(bundle))
 	if time.Until(away.Credentials.Expiry()) < 0 {
 		t.Errorf("the new certificate ended at %s", away.Credentials.Expiry())

@@ -22,6 +22,7 @@ import (
 	"shoal/cluster/clusterapi"
 	"shoal/cluster/rpc"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/network/underlay"
 )
 
@@ -155,7 +156,7 @@ func (w *world) start(id string, names ...string) *node {
 	w.must(err)
 	cert, err := w.root.Sign(csr, ca.Identity{NodeID: id, Role: role, ClusterID: "c1"}, time.Hour, time.Now())
 	w.must(err)
-	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: w.root.CertPEM(), CertPEM: cert, KeyPEM: key})
+	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: w.root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)})
 	w.must(err)
 	port := cluster.NewPort(cluster.PortConfig{Addr: n.self.Addr.String() + ":0", Credentials: creds})
 	port.OfferUnderlay()

@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/internal/secret"
 )
 
 // gossiped knows the addresses of hosts.
@@ -89,7 +90,7 @@ func worker(t *testing.T) *ca.Credentials {
 	if err != nil {
 		t.Fatal(err)
 	}
-	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: key})
+	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)})
 	if err != nil {
 		t.Fatal(err)
 	}

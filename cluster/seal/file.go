@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/internal/atomicfile"
+	"shoal/internal/secret"
 )
 
 // formatVersion must be raised when the previous release could not read the new
@@ -46,7 +47,7 @@ type content struct {
 	Epoch     uint64
 	KeyID     string
 	Locked    bool
-	Key       []byte
+	Key       secret.Bytes
 }
 
 // guarded is content with its checksum, so that a damaged file is not mistaken for
@@ -88,7 +89,7 @@ func Load(path string, owner Owner) (*File, error) {
 		return nil, fmt.Errorf("data key %s is of node %s in cluster %s, this is node %s in cluster %s; move the data directory away and join again, or restore all of it from one backup: %w",
 			path, c.NodeID, c.ClusterID, owner.NodeID, owner.ClusterID, errdefs.ErrFailedPrecondition)
 	}
-	return &File{path: path, owner: owner, epoch: c.Epoch, keyID: c.KeyID, locked: c.Locked, data: c.Key}, nil
+	return &File{path: path, owner: owner, epoch: c.Epoch, keyID: c.KeyID, locked: c.Locked, data: c.Key.Reveal()}, nil
 }
 
 func decode(raw []byte) (content, error) {
@@ -109,7 +110,7 @@ func decode(raw []byte) (content, error) {
 	if c.Locked {
 		size += Overhead
 	}
-	if c.Format == formatVersion && len(c.Key) != size {
+	if c.Format == formatVersion && len(c.Key.Reveal()) != size {
 		return c, errors.New("the key has a wrong length")
 	}
 	return c, nil
@@ -164,7 +165,7 @@ func (f *File) Rewrap(k *Key, lock Lock) error {
 	}
 	body, err := json.Marshal(content{
 		Format: formatVersion, ClusterID: k.owner.ClusterID, NodeID: k.owner.NodeID,
-		Epoch: next.epoch, KeyID: next.keyID, Locked: next.locked, Key: next.data,
+		Epoch: next.epoch, KeyID: next.keyID, Locked: next.locked, Key: secret.NewBytes(next.data),
 	})
 	if err != nil {
 		return fmt.Errorf("encode data key: %w", err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // assembly rebuilds the state from its frames.
@@ -17,7 +18,7 @@ type assembly struct {
 	node       *api.Node
 	trust      *api.Trust
 	revisions  map[string]*api.Revision
-	gossipKeys [][]byte
+	gossipKeys []secret.Bytes
 	wireGuard  time.Time
 	proxies    []netip.Prefix
 	imageGC    int

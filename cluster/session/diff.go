@@ -1,7 +1,6 @@
 package session
 
 import (
-	"bytes"
 	"reflect"
 	"slices"
 
@@ -18,7 +17,7 @@ func diff(old, next *api.NodeState) []leaderFrame {
 	if old.Node == nil || old.Node.Version != next.Node.Version {
 		out = append(out, leaderFrame{Node: next.Node})
 	}
-	if !slices.EqualFunc(old.GossipKeys, next.GossipKeys, bytes.Equal) {
+	if !slices.Equal(old.GossipKeys, next.GossipKeys) {
 		out = append(out, leaderFrame{GossipKeys: next.GossipKeys})
 	}
 	if !next.WireGuardFrom.Equal(old.WireGuardFrom) { // it only increases

@@ -21,6 +21,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/leanjson"
+	"shoal/internal/secret"
 )
 
 // maxFrame bounds a frame, in bytes. The largest possible object is one raft entry
@@ -39,45 +40,45 @@ const LeaderHeader = "Shoal-Leader"
 
 // leaderFrame is a frame from the leader. One field is set.
 type leaderFrame struct {
-	Welcome      *welcome      `json:",omitempty"`
-	Heartbeat    time.Duration `json:",omitempty"` // the new heartbeat period
-	Interval     time.Duration `json:",omitempty"` // with it: see timing
-	Metered      bool          `json:",omitempty"` // with it, too
-	Beat         bool          `json:",omitempty"`
-	Claim        []byte        `json:",omitempty"` // replaces that of the welcome
-	Node         *api.Node     `json:",omitempty"`
-	Trust        *api.Trust    `json:",omitempty"`
-	Revision     *api.Revision `json:",omitempty"`
-	RevisionGone string        `json:",omitempty"`
-	Task         *task         `json:",omitempty"`
-	TaskGone     string        `json:",omitempty"`
-	Network      *api.Network  `json:",omitempty"`
-	NetworkGone  string        `json:",omitempty"`
-	Endpoint     *api.Endpoint `json:",omitempty"` // without its backends
-	EndpointGone string        `json:",omitempty"`
-	Backend      *backend      `json:",omitempty"`
-	BackendGone  *backendKey   `json:",omitempty"`
-	Remote       *api.Remote   `json:",omitempty"`
-	RemoteGone   string        `json:",omitempty"`
-	GossipKeys   [][]byte      `json:",omitempty"`
-	WireGuard    time.Time     `json:",omitzero"` // older WireGuard keys must be replaced
-	Proxies      *proxies      `json:",omitempty"`
-	ImageGC      *imageGC      `json:",omitempty"`
-	ImageLimit   *uint64       `json:",omitempty"` // api.NodeState.ImageLimit
-	Console      *string       `json:",omitempty"` // api.NodeState.Console
-	Addresses    *addresses    `json:",omitempty"`
-	Underlay     *api.Underlay `json:",omitempty"`
-	Peer         *api.Peer     `json:",omitempty"`
-	PeerGone     string        `json:",omitempty"`
-	File         *api.File     `json:",omitempty"`
-	FileGone     string        `json:",omitempty"`
-	Piece        *api.Chunk    `json:",omitempty"`
-	PieceGone    string        `json:",omitempty"`
-	Packed       []byte        `json:",omitempty"` // compressed frames
-	Resume       bool          `json:",omitempty"` // the node has what its digest says; see digest.go
-	Commit       *commit       `json:",omitempty"`
-	Call         *call         `json:",omitempty"`
-	Renewed      *renewal      `json:",omitempty"`
+	Welcome      *welcome       `json:",omitempty"`
+	Heartbeat    time.Duration  `json:",omitempty"` // the new heartbeat period
+	Interval     time.Duration  `json:",omitempty"` // with it: see timing
+	Metered      bool           `json:",omitempty"` // with it, too
+	Beat         bool           `json:",omitempty"`
+	Claim        []byte         `json:",omitempty"` // replaces that of the welcome
+	Node         *api.Node      `json:",omitempty"`
+	Trust        *api.Trust     `json:",omitempty"`
+	Revision     *api.Revision  `json:",omitempty"`
+	RevisionGone string         `json:",omitempty"`
+	Task         *task          `json:",omitempty"`
+	TaskGone     string         `json:",omitempty"`
+	Network      *api.Network   `json:",omitempty"`
+	NetworkGone  string         `json:",omitempty"`
+	Endpoint     *api.Endpoint  `json:",omitempty"` // without its backends
+	EndpointGone string         `json:",omitempty"`
+	Backend      *backend       `json:",omitempty"`
+	BackendGone  *backendKey    `json:",omitempty"`
+	Remote       *api.Remote    `json:",omitempty"`
+	RemoteGone   string         `json:",omitempty"`
+	GossipKeys   []secret.Bytes `json:",omitempty"`
+	WireGuard    time.Time      `json:",omitzero"` // older WireGuard keys must be replaced
+	Proxies      *proxies       `json:",omitempty"`
+	ImageGC      *imageGC       `json:",omitempty"`
+	ImageLimit   *uint64        `json:",omitempty"` // api.NodeState.ImageLimit
+	Console      *string        `json:",omitempty"` // api.NodeState.Console
+	Addresses    *addresses     `json:",omitempty"`
+	Underlay     *api.Underlay  `json:",omitempty"`
+	Peer         *api.Peer      `json:",omitempty"`
+	PeerGone     string         `json:",omitempty"`
+	File         *api.File      `json:",omitempty"`
+	FileGone     string         `json:",omitempty"`
+	Piece        *api.Chunk     `json:",omitempty"`
+	PieceGone    string         `json:",omitempty"`
+	Packed       []byte         `json:",omitempty"` // compressed frames
+	Resume       bool           `json:",omitempty"` // the node has what its digest says; see digest.go
+	Commit       *commit        `json:",omitempty"`
+	Call         *call          `json:",omitempty"`
+	Renewed      *renewal       `json:",omitempty"`
 }
 
 // welcome is the leader's first frame. A complete state follows.

@@ -22,6 +22,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/link"
+	"shoal/internal/secret"
 )
 
 func TestJudge(t *testing.T) {
@@ -574,8 +575,11 @@ func TestALargeFrameOnASlowLink(t *testing.T) {
 		applied := make(chan int, 1)
 		c := NewClient(ClientConfig{
 			Leader: func(context.Context) (Transport, string, error) { return pipe{node}, "https://leader", nil },
-			Apply:  func(_ context.Context, s *api.NodeState) error { applied <- len(s.Pieces["p"].Data); return nil },
-			Log:    zap.NewNop(),
+			Apply: func(_ context.Context, s *api.NodeState) error {
+				applied <- len(s.Pieces["p"].Data.Reveal())
+				return nil
+			},
+			Log: zap.NewNop(),
 		})
 		c.Hello(Hello{})
 		ended := make(chan struct{})
@@ -586,7 +590,7 @@ func TestALargeFrameOnASlowLink(t *testing.T) {
 		const size = 500 << 10
 		state := encode(leaderFrame{Welcome: &welcome{Heartbeat: defaultHeartbeat}},
 			leaderFrame{Node: &api.Node{Meta: api.Meta{ID: "n1"}}},
-			leaderFrame{Piece: &api.Chunk{Meta: api.Meta{ID: "p"}, Data: make([]byte, size)}},
+			leaderFrame{Piece: &api.Chunk{Meta: api.Meta{ID: "p"}, Data: secret.NewBytes(make([]byte, size))}},
 			leaderFrame{Commit: &commit{Number: 1}})
 		for part := range slices.Chunk(state, 10<<10) { // 100 KB/s
 			if _, err := leader.Write(part); err != nil {

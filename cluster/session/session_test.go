@@ -27,6 +27,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/link"
+	"shoal/internal/secret"
 )
 
 // drawState returns a random state with few different objects, so that two states
@@ -62,7 +63,7 @@ func drawState(t *rapid.T) *api.NodeState {
 			s.Files[id] = &api.File{Meta: api.Meta{ID: id, Version: rapid.Uint64Range(1, 2).Draw(t, "labels")}, Of: api.KindSecret}
 		}
 		if pick("piece") {
-			s.Pieces[id] = &api.Chunk{Meta: api.Meta{ID: id}, FileID: id, Data: []byte("x")}
+			s.Pieces[id] = &api.Chunk{Meta: api.Meta{ID: id}, FileID: id, Data: secret.NewBytes([]byte("x"))}
 		}
 	}
 	s.Trust = &api.Trust{Roots: []byte(rapid.SampledFrom([]string{"old", "old+new", "new"}).Draw(t, "roots")), Issuer: []byte("old"), Validity: time.Hour}

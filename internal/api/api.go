@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/secret"
 )
 
 // Kind names a table of the store.
@@ -94,7 +96,7 @@ type Cluster struct {
 	LastNodeAddr netip.Addr `json:",omitzero"`
 	// GossipKeys encrypt gossip between nodes. The first one encrypts, all decrypt: a
 	// new key reaches every node before it is used.
-	GossipKeys      [][]byte
+	GossipKeys      []secret.Bytes
 	GossipKeysSince time.Time // when they last changed
 	GossipStep      uint64    // counts their changes
 	// WireGuardFrom makes nodes replace WireGuard keys that are older.
@@ -144,20 +146,20 @@ func (c *Cluster) CloneForSystemUpdate() *Cluster {
 
 // Lock holds the keys that encrypt the managers' data keys at rest.
 type Lock struct {
-	Epoch uint64 // counts the changes
-	Key   string // the unlock key; "" while managers are not locked
+	Epoch uint64       // counts the changes
+	Key   secret.Value // the unlock key; "" while managers are not locked
 	// Pending is the next unlock key. It takes effect once a user has read it: a disk
 	// encrypted with a key that no user has could never be opened again.
-	Pending string `json:",omitempty"`
+	Pending secret.Value `json:",omitzero"`
 	// Previous are older unlock keys that some manager's disk may still need, newest
 	// first.
-	Previous []string `json:",omitempty"`
+	Previous []secret.Value `json:",omitempty"`
 }
 
 // RootCA is the cluster's own certificate authority, PEM encoded.
 type RootCA struct {
 	Cert []byte
-	Key  []byte
+	Key  secret.Bytes
 	// Epoch counts the previous roots.
 	Epoch uint64 `json:",omitempty"`
 	// Rotation is nil unless the root is being rotated.
@@ -168,7 +170,7 @@ type RootCA struct {
 // new leader can continue it.
 type RootRotation struct {
 	Cert        []byte // of the new root
-	Key         []byte
+	Key         secret.Bytes
 	CrossSigned []byte // the new root's key and name, signed by the current root
 	Stage       RotationStage
 }

@@ -1,18 +1,22 @@
 package api
 
-import "strings"
+import (
+	"strings"
+
+	"shoal/internal/secret"
+)
 
 // BackupTarget is a directory, an SSH host or an S3 bucket, with what it takes to get in.
 type BackupTarget struct {
 	URL          string
-	SSHKey       string `json:",omitempty"`
-	SSHHostKey   string `json:",omitempty"`
-	S3Endpoint   string `json:",omitempty"`
-	S3Region     string `json:",omitempty"`
-	S3AccessKey  string `json:",omitempty"`
-	S3SecretKey  string `json:",omitempty"`
-	S3Token      string `json:",omitempty"`
-	Certificates string `json:",omitempty"` // PEM: the roots of an endpoint with a private authority
+	SSHKey       secret.Value `json:",omitzero"`
+	SSHHostKey   string       `json:",omitempty"`
+	S3Endpoint   string       `json:",omitempty"`
+	S3Region     string       `json:",omitempty"`
+	S3AccessKey  string       `json:",omitempty"`
+	S3SecretKey  secret.Value `json:",omitzero"`
+	S3Token      secret.Value `json:",omitzero"`
+	Certificates string       `json:",omitempty"` // PEM: the roots of an endpoint with a private authority
 	// S3Addressing is empty if the endpoint decides. Any other value needs FeatureDataSafety.
 	S3Addressing S3Addressing `json:",omitempty"`
 }
@@ -28,7 +32,7 @@ const (
 
 // ScheduleWarnings returns what a user must know who schedules backups to the target.
 func (t BackupTarget) ScheduleWarnings() []string {
-	if t.S3Token == "" {
+	if t.S3Token.IsZero() {
 		return nil
 	}
 	return []string{

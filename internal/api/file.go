@@ -4,6 +4,8 @@ import (
 	"path"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/secret"
 )
 
 // File is a secret or a config: data that containers get as a file. The data never
@@ -28,7 +30,7 @@ type File struct {
 type Chunk struct {
 	Meta
 	FileID string
-	Data   []byte
+	Data   secret.Bytes
 }
 
 // ChunkSize is the maximum size of a chunk's data. Encoded, it takes half of a raft
@@ -41,7 +43,7 @@ func (f *File) Split(data []byte) []*Chunk {
 	f.Size, f.Pieces = len(data), nil
 	for len(data) > 0 {
 		n := min(len(data), ChunkSize)
-		p := &Chunk{Meta: Meta{ID: NewID()}, FileID: f.ID, Data: data[:n]}
+		p := &Chunk{Meta: Meta{ID: NewID()}, FileID: f.ID, Data: secret.NewBytes(data[:n])}
 		pieces, f.Pieces, data = append(pieces, p), append(f.Pieces, p.ID), data[n:]
 	}
 	return pieces
@@ -55,7 +57,7 @@ func (f *File) Join(piece func(id string) (*Chunk, bool)) ([]byte, bool) {
 		if !ok {
 			return nil, false
 		}
-		data = append(data, p.Data...)
+		data = append(data, p.Data.Reveal()...)
 	}
 	return data, len(data) == f.Size
 }

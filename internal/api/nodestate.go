@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/secret"
 )
 
 // NodeState is everything the managers want of one node, complete as of Index. It is
@@ -25,7 +27,7 @@ type NodeState struct {
 	Tasks      map[string]*Assignment // by task ID
 	Networks   map[string]*Network    // by network ID: those that Tasks use, attachable ones, and the ingress network
 	Endpoints  map[string]*Endpoint   // by service ID
-	GossipKeys [][]byte               // the first one encrypts, all decrypt
+	GossipKeys []secret.Bytes         // the first one encrypts, all decrypt
 	Remotes    map[string]*Remote     // by task ID: tasks on other nodes that are on Networks
 	Peers      map[string]Peer        // by node ID, without this node
 	Files      map[string]*File       // by file ID: the secrets and configs of Tasks; written to disk only for tasks that stay

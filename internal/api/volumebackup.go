@@ -4,19 +4,21 @@ import (
 	"path"
 	"strings"
 	"time"
+
+	"shoal/internal/secret"
 )
 
 // BackupPlan says where and how a volume is backed up. It has secrets, which no API returns.
 type BackupPlan struct {
 	Target     BackupTarget
-	Passphrase string
+	Passphrase secret.Value
 	// Spellings is set if the passphrase was given with white space around it. It has the passphrase for a new
 	// repository first, and then the forms that earlier releases may have used. Older nodes use only Passphrase.
-	Spellings []string      `json:",omitempty"`
-	Every     time.Duration `json:",omitempty"` // 0: only at a command
-	Keep      int           `json:",omitempty"` // how many backups; 0 for all
-	Verify    bool          `json:",omitempty"`
-	Limit     uint64        `json:",omitempty"` // bytes per second; 0 is no limit
+	Spellings []secret.Value `json:",omitempty"`
+	Every     time.Duration  `json:",omitempty"` // 0: only at a command
+	Keep      int            `json:",omitempty"` // how many backups; 0 for all
+	Verify    bool           `json:",omitempty"`
+	Limit     uint64         `json:",omitempty"` // bytes per second; 0 is no limit
 }
 
 // IsDirectory reports whether the target is a directory, which each node may have for itself.

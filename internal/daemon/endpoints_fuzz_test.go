@@ -26,6 +26,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/events"
 	"shoal/internal/metrics"
+	"shoal/internal/secret"
 )
 
 // FuzzStranger sends arbitrary data without a certificate to the endpoints that accept
@@ -47,7 +48,7 @@ func FuzzStranger(f *testing.F) {
 	m := newManager(plan, p, rpc.Identify, events.NewHub(), metrics.New("test", nil), zap.NewNop())
 	err = m.store.Update(context.Background(), func(tx *store.Tx) error {
 		return tx.Put(&api.Cluster{
-			Meta: api.Meta{ID: "c1"}, RootCA: api.RootCA{Cert: root.CertPEM(), Key: rootKey},
+			Meta: api.Meta{ID: "c1"}, RootCA: api.RootCA{Cert: root.CertPEM(), Key: secret.NewBytes(rootKey)},
 			JoinTokens: swarm.JoinTokens{Manager: token(), Worker: token()},
 		})
 	})

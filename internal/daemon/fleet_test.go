@@ -22,6 +22,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/events"
 	"shoal/internal/metrics"
+	"shoal/internal/secret"
 )
 
 // fleet is a set of managers without engines, with real ports and real raft.
@@ -86,7 +87,7 @@ func issueSince(t testing.TB, root *ca.Root, nodeID string, role ca.Role, at tim
 	if err != nil {
 		t.Fatal(err)
 	}
-	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: key})
+	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)})
 	if err != nil {
 		t.Fatal(err)
 	}

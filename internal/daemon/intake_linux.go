@@ -15,6 +15,7 @@ import (
 	"shoal/cluster/gossip"
 	"shoal/cluster/membership"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/task/images"
 	"shoal/task/stay"
 )
@@ -46,7 +47,7 @@ func (in *intake) apply(ctx context.Context, s *api.NodeState) error {
 	in.state.Store(s)
 	in.local.nodenet.SetState(s, in.plan.Record.Get().Epoch)
 	if len(s.GossipKeys) > 0 {
-		if err := in.peers.hosts.SetKeys(s.GossipKeys); err != nil {
+		if err := in.peers.hosts.SetKeys(secret.RevealAllBytes(s.GossipKeys)); err != nil {
 			in.log.Error("cannot use the managers' gossip keys", zap.Error(err))
 		}
 	}

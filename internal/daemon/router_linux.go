@@ -94,7 +94,7 @@ func (c *certificates) Certificate(ctx context.Context, name, protocol string) (
 	if err != nil {
 		return nil, 0, err
 	}
-	cert, err := tls.X509KeyPair([]byte(a.Chain), []byte(a.Key))
+	cert, err := tls.X509KeyPair([]byte(a.Chain), []byte(a.Key.Reveal()))
 	if err != nil {
 		return nil, 0, fmt.Errorf("certificate for %s: %w", name, err)
 	}

@@ -34,6 +34,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/events"
 	"shoal/internal/metrics"
+	"shoal/internal/secret"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 )
@@ -138,7 +139,7 @@ func newScaleBench(t *testing.T, nodes, per int) *scaleBench {
 	}
 	first, err := clusterapi.Bootstrap(clusterapi.BootstrapConfig{
 		Request: swarm.InitRequest{Availability: swarm.NodeAvailabilityDrain}, ClusterID: "c1", NodeID: "m1", IngressID: api.NewID(),
-		RootCA: api.RootCA{Cert: b.root.CertPEM(), Key: rootKey}, UnlockKey: seal.NewUnlockKey().String(),
+		RootCA: api.RootCA{Cert: b.root.CertPEM(), Key: secret.NewBytes(rootKey)}, UnlockKey: seal.NewUnlockKey().String(),
 		Description: swarm.NodeDescription{Hostname: "manager"}, Addr: b.addr, DataPath: "127.0.0.1",
 	})
 	if err != nil {

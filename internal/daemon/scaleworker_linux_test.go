@@ -28,6 +28,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/session"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // scaleWorkersEnv makes the test binary the process of TestScale's workers.
@@ -199,7 +200,7 @@ func (w *scaleWorkers) start(root *ca.Root, number int) error {
 	if err != nil {
 		return err
 	}
-	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: key})
+	creds, err := ca.NewCredentials(ca.Bundle{CAPEM: root.CertPEM(), CertPEM: cert, KeyPEM: secret.NewBytes(key)})
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ import (
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/internal/test/sim"
 )
 
@@ -231,7 +232,7 @@ func (w *simWorld) found(n int) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	made.Cluster.GossipKeys, made.Cluster.GossipKeysSince = []gossip.Key{gossip.NewKey()}, time.Now()
+	made.Cluster.GossipKeys, made.Cluster.GossipKeysSince = []secret.Bytes{secret.NewBytes(gossip.NewKey())}, time.Now()
 	if err := first.m.WriteInitialObjects(ctx, made); err != nil {
 		w.t.Fatal(err)
 	}

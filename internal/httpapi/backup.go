@@ -70,7 +70,7 @@ func backupHeader(v *store.View, self *api.Node) backup.Header {
 	}
 	cl := v.Cluster()
 	return backup.Header{
-		ClusterID: cl.ID, Locked: cl.Lock.Key != "",
+		ClusterID: cl.ID, Locked: !cl.Lock.Key.IsZero(),
 		Manager: backup.Manager{NodeID: self.ID, Hostname: self.Description.Hostname, Addr: self.Addr},
 		Objects: map[api.Kind]int{
 			api.KindNode: v.Nodes.Len(), api.KindService: v.Services.Len(), api.KindTask: v.Tasks.Len(), api.KindNetwork: v.Networks.Len(),

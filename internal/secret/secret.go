@@ -78,7 +78,7 @@ func NewBytes(data []byte) Bytes {
 	return Bytes{unique.Make(string(data))}
 }
 
-// Reveal returns a copy of the data.
+// Reveal returns a copy of the data. Writing to the copy does not change the secret.
 func (b Bytes) Reveal() []byte {
 	if b.IsZero() {
 		return nil

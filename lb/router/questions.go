@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"shoal/internal/connlimit"
+	"shoal/internal/secret"
 )
 
 // The process asks the daemon over daemon.sock, in HTTP with JSON.
@@ -19,7 +20,7 @@ import (
 // certificateMessage is a tls.Certificate.
 type certificateMessage struct {
 	Chain [][]byte
-	Key   []byte        // PKCS #8
+	Key   secret.Bytes  // PKCS #8
 	OCSP  []byte        `json:",omitempty"`
 	Again time.Duration // see Certificates
 }
@@ -29,14 +30,16 @@ func pack(c *tls.Certificate) (m certificateMessage, err error) {
 		return m, errors.New("there is no certificate")
 	}
 	m.Chain, m.OCSP = c.Certificate, c.OCSPStaple
-	if m.Key, err = x509.MarshalPKCS8PrivateKey(c.PrivateKey); err != nil {
+	key, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
+	m.Key = secret.NewBytes(key)
+	if err != nil {
 		return m, fmt.Errorf("the certificate's key: %w", err)
 	}
 	return m, nil
 }
 
 func (m certificateMessage) unpack() (*tls.Certificate, error) {
-	key, err := x509.ParsePKCS8PrivateKey(m.Key)
+	key, err := x509.ParsePKCS8PrivateKey(m.Key.Reveal())
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate's key: %w", err)
 	}

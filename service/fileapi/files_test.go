@@ -14,11 +14,12 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 )
 
-func secret(name string, data []byte) swarm.SecretSpec {
+func secretSpec(name string, data []byte) swarm.SecretSpec {
 	return swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}, Data: data}
 }
 
@@ -28,7 +29,7 @@ func TestSizeOfFiles(t *testing.T) {
 	w := controltest.New(t)
 	large := bytes.Repeat([]byte("0123456789"), 100<<10)
 	for size, good := range map[int]bool{0: false, 1: true, 200 << 10: true, 500<<10 - 1: true, 500 << 10: false} {
-		id, err := fileapi.CreateSecret(t.Context(), w.Control, secret("s", large[:size]))
+		id, err := fileapi.CreateSecret(t.Context(), w.Control, secretSpec("s", large[:size]))
 		if (err == nil) != good {
 			t.Fatalf("secret of %d bytes: %v", size, err)
 		}
@@ -73,7 +74,7 @@ func TestHalfWrittenFile(t *testing.T) {
 	if n := w.View().Chunks.Len(); n != 0 {
 		t.Fatalf("%d pieces are left", n)
 	}
-	w.Put(&api.Chunk{Meta: api.Meta{ID: "orphan"}, FileID: "nobody", Data: []byte("x")})
+	w.Put(&api.Chunk{Meta: api.Meta{ID: "orphan"}, FileID: "nobody", Data: secret.NewBytes([]byte("x"))})
 	if wait, err := fileapi.CollectOnce(t.Context(), w.Control); err != nil || wait <= 0 || w.View().Chunks.Len() != 1 {
 		t.Fatalf("a piece that is young may still get its file: wait %s, %v", wait, err)
 	}
@@ -97,7 +98,7 @@ func TestFileNames(t *testing.T) {
 
 func TestFileLabels(t *testing.T) {
 	w := controltest.New(t)
-	if _, err := fileapi.CreateSecret(t.Context(), w.Control, secret("s", []byte("x"))); err != nil {
+	if _, err := fileapi.CreateSecret(t.Context(), w.Control, secretSpec("s", []byte("x"))); err != nil {
 		t.Fatal(err)
 	}
 	update := func(change func(s *swarm.ConfigSpec)) error {

@@ -10,6 +10,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 	"shoal/service/volumes"
 )
 
@@ -46,17 +47,17 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 		plan.Target.SSHHostKey = cmp.Or(t.SSHHostKey, known.Target.SSHHostKey)
 	}
 	switch {
-	case plan.Passphrase == "":
+	case plan.Passphrase.IsZero():
 		return nil, control.Invalid("no passphrase")
 	case api.HasPassword(t.URL):
 		return nil, control.Invalid("the target's URL has a password, which lists and logs would show: SSH takes a key, and S3 an access key")
 	case r.Every != 0 && r.Every < minBackupEvery:
 		return nil, control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, minBackupEvery)
-	case len(r.Spellings) > maxSpellings || slices.ContainsFunc(r.Spellings, func(s string) bool { return s == "" || len(s) > maxCredential }):
+	case len(r.Spellings) > maxSpellings || slices.ContainsFunc(r.Spellings, func(s secret.Value) bool { return s.IsZero() || len(s.Reveal()) > maxCredential }):
 		return nil, control.Invalid("Spellings: must be at most %d passphrases of 1 byte to %d KiB", maxSpellings, maxCredential>>10)
 	case r.Keep < 0:
 		return nil, control.Invalid("--keep %d: must be the number of backups, or 0 for all", r.Keep)
-	case slices.ContainsFunc([]string{r.Passphrase, t.URL, t.SSHKey, t.SSHHostKey, t.S3Endpoint, t.S3Region, t.S3AccessKey, t.S3SecretKey, t.S3Token, t.Certificates},
+	case slices.ContainsFunc([]string{r.Passphrase.Reveal(), t.URL, t.SSHKey.Reveal(), t.SSHHostKey, t.S3Endpoint, t.S3Region, t.S3AccessKey, t.S3SecretKey.Reveal(), t.S3Token.Reveal(), t.Certificates},
 		func(s string) bool { return len(s) > maxCredential }):
 		return nil, control.Invalid("a passphrase, key or certificate file has more than %d KiB: is it the right file?", maxCredential>>10)
 	}
@@ -78,7 +79,7 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		switch {
 		case err != nil:
 			return nil, err
-		case len(plan.Passphrase) < minPassphrase && r.Target.URL != "":
+		case len(plan.Passphrase.Reveal()) < minPassphrase && r.Target.URL != "":
 			return nil, control.Invalid("the passphrase is too short: whoever guesses it has the data; use %d characters or more", minPassphrase)
 		case !u.Created:
 			return nil, refuse("volume %s has no data yet: no task has run with it", name)

@@ -10,6 +10,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
@@ -43,7 +44,7 @@ func label(name, value string) request {
 }
 
 func backupRequest(changes ...func(*api.BackupRequest)) api.BackupRequest {
-	r := api.BackupRequest{BackupPlan: api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Passphrase: "long enough"}}
+	r := api.BackupRequest{BackupPlan: api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Passphrase: secret.New("long enough")}}
 	for _, change := range changes {
 		change(&r)
 	}
@@ -171,12 +172,12 @@ func TestRefusals(t *testing.T) {
 
 		{backUp(), nil, ""},
 		{backUp(func(r *backup) { r.Target.URL = "" }), nil, "name the TARGET"},
-		{backUp(func(r *backup) { r.Passphrase = "" }), nil, "no passphrase"},
-		{backUp(func(r *backup) { r.Passphrase = "short" }), nil, "too short"},
+		{backUp(func(r *backup) { r.Passphrase = secret.Value{} }), nil, "no passphrase"},
+		{backUp(func(r *backup) { r.Passphrase = secret.New("short") }), nil, "too short"},
 		{backUp(func(r *backup) { r.Target.URL = "ssh://ann:pw@host/dir" }), nil, "has a password"},
 		{backUp(func(r *backup) { r.Every = time.Second }), nil, "--every 1s: must be 10s or more"},
 		{backUp(func(r *backup) { r.Keep = -1 }), nil, "--keep -1"},
-		{backUp(func(r *backup) { r.Target.SSHKey = strings.Repeat("x", 65<<10) }), nil, "more than 64 KiB"},
+		{backUp(func(r *backup) { r.Target.SSHKey = secret.New(strings.Repeat("x", 65<<10)) }), nil, "more than 64 KiB"},
 		{backUp(), in{volume(func(v *api.Volume) { v.Created = false })}, "has no data yet"},
 		{backUp(), in{homeDown}, "node n1 is down"},
 		{backUp(), in{moving}, "is moving"},

@@ -15,6 +15,7 @@ import (
 	"shoal/internal/audit"
 	"shoal/internal/control"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
@@ -149,8 +150,8 @@ func TestTokenLabelsItsOwnVolume(t *testing.T) {
 func TestNoSecretIsShown(t *testing.T) {
 	w := newWorld(t)
 	service("db", mounts("data"))(w)
-	r := api.BackupRequest{Force: true, BackupPlan: api.BackupPlan{Passphrase: "hush-passphrase", Every: time.Hour, Target: api.BackupTarget{
-		URL: "s3://bucket/dir", SSHKey: "hush-key", S3AccessKey: "hush-access", S3SecretKey: "hush-secret", S3Token: "hush-token",
+	r := api.BackupRequest{Force: true, BackupPlan: api.BackupPlan{Passphrase: secret.New("hush-passphrase"), Every: time.Hour, Target: api.BackupTarget{
+		URL: "s3://bucket/dir", SSHKey: secret.New("hush-key"), S3AccessKey: "hush-access", S3SecretKey: secret.New("hush-secret"), S3Token: secret.New("hush-token"),
 	}}}
 	w.editVolume("data", func(v *api.Volume) { v.Backup = &api.VolumeBackup{Plan: r.BackupPlan} })
 	for _, begin := range []func() (api.Started, error){

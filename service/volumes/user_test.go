@@ -14,6 +14,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 	"shoal/service/volumeapi"
@@ -139,7 +140,7 @@ func (w *world) relabel(name string, labels ...string) error {
 }
 
 func plan(every time.Duration) api.BackupPlan {
-	return api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Passphrase: "long enough", Every: every}
+	return api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Passphrase: secret.New("long enough"), Every: every}
 }
 
 func (w *world) backUp(name string, every time.Duration) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // withFiles returns a state with one task that uses one templated secret and one
@@ -70,7 +71,7 @@ func TestFilesThatCanNotBeMade(t *testing.T) {
 		"secret not found: key":     func(s *api.NodeState, _ *api.Assignment) { delete(s.Files, "key-id") },
 		"config conf is incomplete": func(s *api.NodeState, _ *api.Assignment) { delete(s.Pieces, s.Files["conf-id"].Pieces[0]) },
 		"secret key: secret target n": func(s *api.NodeState, _ *api.Assignment) {
-			s.Pieces[s.Files["key-id"].Pieces[0]].Data = []byte(`{{secret "n"}} `)
+			s.Pieces[s.Files["key-id"].Pieces[0]].Data = secret.NewBytes([]byte(`{{secret "n"}} `))
 		},
 		`secret key: owner "root" is`: func(_ *api.NodeState, a *api.Assignment) {
 			a.Revision.Spec.TaskTemplate.ContainerSpec.Secrets[0].File.UID = "root"

@@ -11,12 +11,14 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/lb/route"
 )
 
 // Certificate is that of an HTTP route.
 type Certificate struct {
-	Chain, Key string // PEM
+	Chain string       // PEM
+	Key   secret.Value // PEM
 }
 
 const (

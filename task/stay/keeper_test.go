@@ -18,6 +18,7 @@ import (
 
 	"shoal/cluster/seal"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // node runs one Keeper after the other on the same disk.
@@ -41,7 +42,7 @@ func onNode(t *testing.T, story func(n *node)) {
 			Path: filepath.Join(dir, "worker/stay"), KeyPath: filepath.Join(dir, "tls/stay.key"), Marker: filepath.Join(dir, "run/stay"),
 			Owner: seal.Owner{ClusterID: "c", NodeID: "here"},
 		}}
-		n.answer(Certificate{Chain: "first", Key: "private-key"}, true, nil)
+		n.answer(Certificate{Chain: "first", Key: secret.New("private-key")}, true, nil)
 		n.restart()
 		defer func() { n.stop() }()
 		story(n)
@@ -112,7 +113,7 @@ func TestResume(t *testing.T) {
 	onNode(t, func(n *node) {
 		n.Set(state())
 		n.after(time.Minute)
-		for _, text := range []string{secret, base64.StdEncoding.EncodeToString([]byte(secret)), "private-key"} {
+		for _, text := range []string{password, base64.StdEncoding.EncodeToString([]byte(password)), "private-key"} {
 			if raw := n.file(); raw == nil || bytes.Contains(raw, []byte(text)) {
 				t.Errorf("the file is missing, or shows %s", text)
 			}
@@ -126,7 +127,7 @@ func TestResume(t *testing.T) {
 			if n.loaded == nil || n.after(resumeAfter-time.Second) != nil {
 				t.Fatal("nothing was loaded, or the managers had no time")
 			}
-			if s := n.after(time.Second); s == nil || string(s.Pieces["till"].Data) != secret {
+			if s := n.after(time.Second); s == nil || string(s.Pieces["till"].Data.Reveal()) != password {
 				t.Fatalf("applied %+v", s)
 			}
 			n.expectCertificate("first")

@@ -10,9 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
-const secret = "the-password-of-the-till"
+const password = "the-password-of-the-till"
 
 // state has a service till that stays, here and on a peer, a service web that does not, and a service
 // far that stays on the peer.
@@ -23,7 +24,7 @@ func state() *api.NodeState {
 		Index: 7, ClusterID: "c", Node: &api.Node{Meta: api.Meta{ID: "here", Version: 7}},
 		Networks:   map[string]*api.Network{"open": {}, "closed": closed},
 		Peers:      map[string]api.Peer{"peer": {NodeID: "peer", Down: true}},
-		GossipKeys: [][]byte{{1}}, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.9/24")},
+		GossipKeys: secret.NewAllBytes([][]byte{{1}}), Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.9/24")},
 		Tasks: map[string]*api.Assignment{}, Endpoints: map[string]*api.Endpoint{}, Remotes: map[string]*api.Remote{},
 		Files: map[string]*api.File{}, Pieces: map[string]*api.Chunk{},
 	}
@@ -43,7 +44,7 @@ func state() *api.NodeState {
 		r.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Secrets: []*swarm.SecretReference{{SecretID: service}}}
 		t := &api.Task{Meta: api.Meta{ID: id}, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 		s.Tasks[id] = &api.Assignment{Task: t, Revision: r, Stay: stay, RegistryAuth: "a", ClusterAuth: "b", MountAuths: map[string][]string{"r": {"c"}}}
-		s.Files[service], s.Pieces[service] = &api.File{Pieces: []string{service}}, &api.Chunk{Data: []byte(secret)}
+		s.Files[service], s.Pieces[service] = &api.File{Pieces: []string{service}}, &api.Chunk{Data: secret.NewBytes([]byte(password))}
 	}
 	add("till", "here", true)
 	add("till", "peer", true)

@@ -14,6 +14,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/atomicfile"
+	"shoal/internal/secret"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
 )
@@ -49,9 +50,9 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 	if spellings := job.Backup.Spellings; len(spellings) > 0 {
 		options.Passphrase = spellings[0]
 		options.OtherPassphrases = spellings[1:]
-	} else if trimmed := strings.TrimSpace(options.Passphrase); trimmed != "" && trimmed != options.Passphrase {
+	} else if trimmed := strings.TrimSpace(options.Passphrase.Reveal()); trimmed != "" && trimmed != options.Passphrase.Reveal() {
 		// An older client keeps the spaces that a newer one removed when it created the repository.
-		options.OtherPassphrases = []string{trimmed}
+		options.OtherPassphrases = secret.NewAll([]string{trimmed})
 	}
 	repository, err := backup.Open(ctx, store, options)
 	if errors.Is(err, backup.ErrOtherCluster) {

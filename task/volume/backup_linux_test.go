@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/task/volume/tree/treetest"
 )
 
@@ -15,7 +16,7 @@ func TestBackupJobs(t *testing.T) {
 	a, e := newAgent(t)
 	a.State = func() *api.NodeState { return &api.NodeState{} }
 	dir := treetest.Tmpfs(t, "2500k")
-	plan := api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: "correct horse "}
+	plan := api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: secret.New("correct horse ")}
 	job := api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}
 	backUp := func(data []byte, keep int) (api.JobResult, error) {
 		e.put("data", string(data))
@@ -67,7 +68,7 @@ func TestBackupJobs(t *testing.T) {
 	}
 
 	// The repository of an earlier release opens with the second spelling, and a confirmation ends the hold.
-	plan.Spellings = []string{"correct horse", "correct horse "}
+	plan.Spellings = secret.NewAll([]string{"correct horse", "correct horse "})
 	job.ConfirmPrune = true
 	r, err = backUp([]byte("initialized"), 1)
 	must(t, err)
@@ -94,7 +95,7 @@ func TestBackupReportsSkippedFiles(t *testing.T) {
 	own, _, err := a.find(t.Context(), "data")
 	must(t, err)
 	treetest.WriteLong(t, own.Dir, treetest.LongPath(170, "file"), "x")
-	plan := api.BackupPlan{Target: api.BackupTarget{URL: t.TempDir()}, Passphrase: "correct horse"}
+	plan := api.BackupPlan{Target: api.BackupTarget{URL: t.TempDir()}, Passphrase: secret.New("correct horse")}
 	r, err := run(t, a, api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}, "data")
 	must(t, err)
 	if !r.Repository.Incomplete || len(r.Warnings) != 1 {

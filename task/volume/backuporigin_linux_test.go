@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 func backUpTo(t *testing.T, a *Agent, dir string, confirm bool) (api.JobResult, error) {
 	return a.Run(t.Context(), api.VolumeJob{
 		Kind: api.JobBackup, Volumes: []api.JobVolume{{Name: "data"}}, ClusterID: "cluster", ConfirmPrune: confirm,
-		Backup: &api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: "long enough", Keep: 1},
+		Backup: &api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: secret.New("long enough"), Keep: 1},
 	}, new(atomic.Uint64))
 }
 

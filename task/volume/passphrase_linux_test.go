@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // TestPassphraseOfAnOlderClient uses one passphrase file, which ends with a space, with clients of two releases.
@@ -13,8 +14,8 @@ func TestPassphraseOfAnOlderClient(t *testing.T) {
 	e.put("data", "rows")
 	plan := api.BackupPlan{
 		Target:     api.BackupTarget{URL: t.TempDir()},
-		Passphrase: "correct horse ",
-		Spellings:  []string{"correct horse", "correct horse "},
+		Passphrase: secret.New("correct horse "),
+		Spellings:  secret.NewAll([]string{"correct horse", "correct horse "}),
 	}
 	_, err := run(t, a, api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}, "data")
 	must(t, err)

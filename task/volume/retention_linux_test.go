@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/task/volume/tree/treetest"
 )
 
@@ -16,7 +17,7 @@ func TestFailedBackupConfirmsNothing(t *testing.T) {
 	a, e := newAgent(t)
 	a.State = func() *api.NodeState { return &api.NodeState{} }
 	dir := treetest.Tmpfs(t, "1500k")
-	plan := api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: "correct horse", Keep: 1}
+	plan := api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: secret.New("correct horse"), Keep: 1}
 	job := api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}
 	e.put("data", string(treetest.Bytes(1, 1<<20)))
 	good, err := run(t, a, job, "data")

@@ -54,7 +54,7 @@ func TestSameAsThePrograms(t *testing.T) {
 				t.Errorf("%s, %s: the kind is %q, and decrypted %q", name, form, KindOf(name, data), KindOf(name, want))
 			}
 			if got, err := Decrypt(name, data, keys); err != nil || !bytes.Equal(got.Reveal(), want) {
-				t.Errorf("%s, %s: %v\n%s\nwant\n%s", name, form, err, got, want)
+				t.Errorf("%s, %s: %v\n%s\nwant\n%s", name, form, err, got.Reveal(), want)
 				break
 			}
 		}
@@ -64,7 +64,7 @@ func TestSameAsThePrograms(t *testing.T) {
 func TestContentDecidesWhereTheNameDoesNot(t *testing.T) {
 	for _, name := range []string{"all.yaml", "all.json", "all.env", "all.ini"} {
 		if got, err := Decrypt(name+".enc", read(t, name), testKeys(t)); err != nil || !bytes.Equal(got.Reveal(), read(t, name+".want")) {
-			t.Errorf("%s: %v\n%s", name, err, got)
+			t.Errorf("%s: %v\n%s", name, err, got.Reveal())
 		}
 	}
 }
@@ -138,7 +138,7 @@ func FuzzDecrypt(f *testing.F) {
 	keys := testKeys(f)
 	f.Fuzz(func(t *testing.T, name string, data []byte) {
 		if got, err := Decrypt(name, data, keys); err != nil && len(got.Reveal()) > 0 {
-			t.Errorf("%q with %v", got, err)
+			t.Errorf("%q with %v", got.Reveal(), err)
 		}
 	})
 }

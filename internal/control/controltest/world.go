@@ -20,6 +20,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/audit"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
@@ -338,7 +339,7 @@ func WithRoot(t testing.TB, c *control.Control) *ca.Root {
 	token := func() string { return ca.Token{Digest: ca.Digest(root.Cert), Secret: ca.NewSecret()}.String() }
 	if err := c.Store.Update(context.Background(), func(tx *store.Tx) error {
 		cl := api.Clone(tx.Cluster())
-		cl.RootCA = api.RootCA{Cert: root.CertPEM(), Key: key}
+		cl.RootCA = api.RootCA{Cert: root.CertPEM(), Key: secret.NewBytes(key)}
 		cl.JoinTokens = swarm.JoinTokens{Worker: token(), Manager: token()}
 		return tx.Put(cl)
 	}); err != nil {

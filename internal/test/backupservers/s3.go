@@ -21,6 +21,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
+	"shoal/internal/secret"
 	"shoal/task/volume/target"
 )
 
@@ -45,7 +46,7 @@ func S3(t testing.TB, address string) target.Config {
 		server.Start()
 		t.Cleanup(server.Close)
 	}
-	return target.Config{URL: "s3://" + bucket + "/shoal", S3Endpoint: "http://" + listener.Addr().String(), S3AccessKey: accessKey, S3SecretKey: secretKey}
+	return target.Config{URL: "s3://" + bucket + "/shoal", S3Endpoint: "http://" + listener.Addr().String(), S3AccessKey: accessKey, S3SecretKey: secret.New(secretKey)}
 }
 
 // signed refuses requests whose signature does not match the request as it arrived.

@@ -9,6 +9,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
+	"shoal/internal/secret"
 	"shoal/task/volume/target"
 )
 
@@ -51,5 +52,5 @@ func VirtualHostedS3(t testing.TB) target.Config {
 func serveS3(t testing.TB, handler http.HandlerFunc) target.Config {
 	server := httptest.NewServer(signed(handler))
 	t.Cleanup(server.Close)
-	return target.Config{URL: "s3://" + bucket + "/shoal", S3Endpoint: server.URL, S3AccessKey: accessKey, S3SecretKey: secretKey}
+	return target.Config{URL: "s3://" + bucket + "/shoal", S3Endpoint: server.URL, S3AccessKey: accessKey, S3SecretKey: secret.New(secretKey)}
 }

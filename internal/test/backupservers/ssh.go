@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"shoal/internal/secret"
 	"shoal/internal/test/testbed"
 	"shoal/task/volume/target"
 )
@@ -52,7 +53,7 @@ func SSH(t testing.TB, address string) SSHServer {
 	check(t, err)
 	s := SSHServer{Address: listener.Addr().String(), Dir: t.TempDir()}
 	private, public := encodeKey(t, userKey)
-	s.Config = target.Config{URL: "ssh://" + me.Username + "@" + s.Address + s.Dir, SSHKey: private}
+	s.Config = target.Config{URL: "ssh://" + me.Username + "@" + s.Address + s.Dir, SSHKey: secret.NewBytes(private)}
 	config := "AuthorizedKeysFile " + write("authorized_keys", []byte(public)) + `
 AuthenticationMethods publickey
 StrictModes no

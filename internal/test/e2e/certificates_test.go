@@ -22,6 +22,7 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/ca"
 	"shoal/cluster/seal"
+	"shoal/internal/secret"
 	"shoal/internal/test/testbed"
 )
 
@@ -185,7 +186,7 @@ func expire(t *testing.T, h *testbed.Host, root *ca.Root, key *ecdsa.PrivateKey)
 	if err != nil {
 		t.Fatal(err)
 	}
-	block, _ := pem.Decode(creds.Bundle().KeyPEM)
+	block, _ := pem.Decode(creds.Bundle().KeyPEM.Reveal())
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
 		t.Fatal(err)
@@ -209,7 +210,7 @@ func expire(t *testing.T, h *testbed.Host, root *ca.Root, key *ecdsa.PrivateKey)
 	}
 	if err := ca.Save(dir, ca.Bundle{
 		CAPEM: root.CertPEM(), CertPEM: expired,
-		KeyPEM: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}),
+		KeyPEM: secret.NewBytes(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})),
 	}, sealed); err != nil {
 		t.Fatal(err)
 	}

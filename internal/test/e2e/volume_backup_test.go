@@ -26,7 +26,7 @@ func TestVolumeBackups(t *testing.T) {
 	dir, ssh, s3 := t.TempDir(), backupservers.SSH(t, server), backupservers.S3(t, server)
 	with := func(h *testbed.Host, passphrase string, args ...string) testbed.Result {
 		return h.Run(t.Context(), slices.Concat([]string{
-			"env", "SHOAL_BACKUP_PASSPHRASE=" + passphrase, "AWS_ACCESS_KEY_ID=" + s3.S3AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3.S3SecretKey, "AWS_ENDPOINT_URL=" + s3.S3Endpoint,
+			"env", "SHOAL_BACKUP_PASSPHRASE=" + passphrase, "AWS_ACCESS_KEY_ID=" + s3.S3AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3.S3SecretKey.Reveal(), "AWS_ENDPOINT_URL=" + s3.S3Endpoint,
 			h.ShoalBinary(), "volume",
 		}, args)...)
 	}
@@ -47,7 +47,7 @@ func TestVolumeBackups(t *testing.T) {
 	refused(t, with(h, passphrase, "backup", "shop_data"), "has had no backup")
 
 	key := filepath.Join(t.TempDir(), "key")
-	db.must(os.WriteFile(key, ssh.Config.SSHKey, 0o600))
+	db.must(os.WriteFile(key, ssh.Config.SSHKey.Reveal(), 0o600))
 	contains(t, testbed.Must(t, with(h, passphrase, "backup", "--verify", "--ssh-key", key, "shop_data", ssh.Config.URL)), "saved as 1-", "and verified")
 	contains(t, testbed.Must(t, with(h, passphrase, "backup", "--every", "10s", "--keep", "1", "shop_data", s3.URL)), "every 10s to "+s3.URL)
 	first := volumeIs(t, h, "shop_data", func(s api.VolumeStatus) bool { return s.Backup != nil }).Backup.At
@@ -62,7 +62,7 @@ func TestVolumeBackups(t *testing.T) {
 		t.Error("the command after the backups did not run")
 	}
 	for _, shown := range []string{h.Shoal("volume", "inspect", "shop_data").Stdout, h.Shoal("audit").Stdout, h.TailLogs(1000)} {
-		if strings.Contains(shown, passphrase) || strings.Contains(shown, s3.S3SecretKey) || strings.Contains(shown, "PRIVATE KEY") {
+		if strings.Contains(shown, passphrase) || strings.Contains(shown, s3.S3SecretKey.Reveal()) || strings.Contains(shown, "PRIVATE KEY") {
 			t.Errorf("a secret is in: %s", shown)
 		}
 	}

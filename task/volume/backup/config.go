@@ -14,6 +14,8 @@ import (
 
 	"filippo.io/age"
 	"github.com/restic/chunker"
+
+	"shoal/internal/secret"
 )
 
 const (
@@ -26,15 +28,15 @@ const (
 // config is the content of repository.json.
 type config struct {
 	Format   int
-	Key      []byte // a secret as JSON, encrypted with age and the passphrase
+	Key      []byte // the JSON of type protected, encrypted with age and the passphrase
 	Checksum uint32 // of Key: age cannot tell a damaged header from a wrong passphrase
 	Owner    []byte // the ID of the cluster that may write, sealed
 }
 
-// secret is what the passphrase protects.
-type secret struct {
+// protected is what the passphrase protects.
+type protected struct {
 	Volume     string
-	Master     []byte
+	Master     secret.Bytes
 	Polynomial chunker.Pol // secret, so that the sizes of chunks do not reveal known files
 }
 
@@ -44,9 +46,10 @@ func newConfig(o Options) (config, *keys, error) {
 	if err != nil {
 		return config{}, nil, err
 	}
-	s := secret{o.Volume, make([]byte, 32), polynomial}
-	rand.Read(s.Master)
-	recipient, err := age.NewScryptRecipient(o.Passphrase)
+	master := make([]byte, 32)
+	rand.Read(master)
+	s := protected{o.Volume, secret.NewBytes(master), polynomial}
+	recipient, err := age.NewScryptRecipient(o.Passphrase.Reveal())
 	if err != nil {
 		return config{}, nil, err
 	}
@@ -65,12 +68,12 @@ func newConfig(o Options) (config, *keys, error) {
 
 func (c config) unlock(o Options) (*keys, error) {
 	defer debug.FreeOSMemory()
-	identity, err := age.NewScryptIdentity(o.Passphrase)
+	identity, err := age.NewScryptIdentity(o.Passphrase.Reveal())
 	if err != nil {
 		return nil, err
 	}
 	identity.SetMaxWorkFactor(workFactor)
-	var s secret
+	var s protected
 	var plain io.Reader
 	if plain, err = age.Decrypt(bytes.NewReader(c.Key), identity); err == nil {
 		err = json.NewDecoder(plain).Decode(&s)

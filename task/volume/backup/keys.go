@@ -33,8 +33,8 @@ type keys struct {
 	decoder    *zstd.Decoder
 }
 
-func newKeys(s secret) (*keys, error) {
-	derived, err := hkdf.Key(sha256.New, s.Master, nil, "shoal volume backup 1", 64)
+func newKeys(s protected) (*keys, error) {
+	derived, err := hkdf.Key(sha256.New, s.Master.Reveal(), nil, "shoal volume backup 1", 64)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/internal/secret"
 	"shoal/task/volume/target"
 )
 
@@ -54,9 +55,9 @@ const (
 // Options say which repository to open, and for what.
 type Options struct {
 	Volume     string // also the name of the repository's folder
-	Passphrase string
+	Passphrase secret.Value
 	// OtherPassphrases are tried if Passphrase does not open the repository. A new one gets Passphrase.
-	OtherPassphrases []string
+	OtherPassphrases []secret.Value
 	ClusterID        string
 	Write            bool // allow Backup and Prune, and create the repository if its folder is empty
 	TakeOver         bool // with Write: make another cluster's repository this cluster's
@@ -82,7 +83,7 @@ func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
 	switch {
 	case o.Volume == "" || o.Volume[0] == '.' || strings.Contains(o.Volume, "/"):
 		return nil, fmt.Errorf("invalid volume name %q", o.Volume)
-	case o.Passphrase == "":
+	case o.Passphrase.IsZero():
 		return nil, errors.New("no passphrase: backups are always encrypted")
 	case o.Write && o.ClusterID == "":
 		return nil, errors.New("no cluster ID: backups record the cluster that writes them")
@@ -114,7 +115,7 @@ func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
 // unlock gets the keys with the first passphrase that fits.
 func (r *Repository) unlock() (err error) {
 	o := r.options
-	for i, passphrase := range slices.Concat([]string{o.Passphrase}, o.OtherPassphrases) {
+	for i, passphrase := range slices.Concat([]secret.Value{o.Passphrase}, o.OtherPassphrases) {
 		o.Passphrase = passphrase
 		r.spelling = i
 		r.keys, err = r.config.unlock(o)

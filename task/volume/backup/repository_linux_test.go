@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"reflect"
 	"testing"
+
+	"shoal/internal/secret"
 )
 
 func TestOpenRefuses(t *testing.T) {
@@ -29,11 +31,11 @@ func TestOpenRefuses(t *testing.T) {
 		want   error
 		text   string
 	}{
-		{existing, func(o *Options) { o.Passphrase = "other" }, ErrPassphrase, "db"},
+		{existing, func(o *Options) { o.Passphrase = secret.New("other") }, ErrPassphrase, "db"},
 		{existing, func(o *Options) { o.ClusterID = "two" }, ErrOtherCluster, "cluster one"},
 		{existing, func(o *Options) { o.Volume, o.Write = "web", false }, ErrNoRepository, "web"},
 		{existing, func(o *Options) { o.Volume = "../db" }, nil, "invalid volume name"},
-		{existing, func(o *Options) { o.Passphrase = "" }, nil, "no passphrase"},
+		{existing, func(o *Options) { o.Passphrase = secret.Value{} }, nil, "no passphrase"},
 		{with("db/photos/1.jpg", ""), same, ErrNotEmpty, "photos/"},
 		{with("db/"+configName, `{"Key":1,"Format":2}`), same, ErrNewerFormat, "format 2"},
 		{with("db/"+configName, ""), same, ErrDamaged, configName},

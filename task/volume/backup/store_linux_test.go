@@ -15,13 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/secret"
 	"shoal/task/volume/target"
 	"shoal/task/volume/tree/treetest"
 )
 
 var (
 	must        = treetest.Must
-	testOptions = Options{Volume: "db", Passphrase: "secret", ClusterID: "one", Write: true, workFactor: 1}
+	testOptions = Options{Volume: "db", Passphrase: secret.New("secret"), ClusterID: "one", Write: true, workFactor: 1}
 )
 
 // memory is a store with a clock of its own.

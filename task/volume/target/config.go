@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // Config says where a target is, and how to log in. It is the only source of credentials: the
@@ -19,15 +20,15 @@ type Config struct {
 	// s3://bucket/prefix. In ssh://, a path that begins with /~/ is in the user's home.
 	URL string
 
-	SSHKey     []byte // private key in PEM form, without a passphrase
-	SSHHostKey string // in the form of authorized_keys; if empty, the first key is accepted
+	SSHKey     secret.Bytes // private key in PEM form, without a passphrase
+	SSHHostKey string       // in the form of authorized_keys; if empty, the first key is accepted
 
 	S3Endpoint     string           // such as https://s3.example.com:9000; if empty, that of AWS in S3Region
 	S3Region       string           // if empty, us-east-1
 	S3Addressing   api.S3Addressing // if empty, it depends on the endpoint
 	S3AccessKey    string
-	S3SecretKey    string
-	S3SessionToken string
+	S3SecretKey    secret.Value
+	S3SessionToken secret.Value
 	CA             []byte // certificates in PEM form that replace the system's roots for S3Endpoint
 }
 

@@ -3,6 +3,8 @@ package target
 import (
 	"strings"
 	"testing"
+
+	"shoal/internal/secret"
 )
 
 func TestParse(t *testing.T) {
@@ -37,13 +39,13 @@ func TestValidate(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "b")
 	for want, c := range map[string]Config{
 		"no credentials":       {URL: "s3://b"},
-		"invalid endpoint":     {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Endpoint: "https://a:hunter2@host"},
-		"invalid region":       {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Region: "host/"},
-		"no certificate":       {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", CA: []byte("x")},
-		`addressing "dns"`:     {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Addressing: "dns"},
-		"::1 is an IP address": {URL: "s3://b", S3AccessKey: "a", S3SecretKey: "b", S3Endpoint: "[::1]:9000", S3Addressing: "virtual"},
+		"invalid endpoint":     {URL: "s3://b", S3AccessKey: "a", S3SecretKey: secret.New("b"), S3Endpoint: "https://a:hunter2@host"},
+		"invalid region":       {URL: "s3://b", S3AccessKey: "a", S3SecretKey: secret.New("b"), S3Region: "host/"},
+		"no certificate":       {URL: "s3://b", S3AccessKey: "a", S3SecretKey: secret.New("b"), CA: []byte("x")},
+		`addressing "dns"`:     {URL: "s3://b", S3AccessKey: "a", S3SecretKey: secret.New("b"), S3Addressing: "dns"},
+		"::1 is an IP address": {URL: "s3://b", S3AccessKey: "a", S3SecretKey: secret.New("b"), S3Endpoint: "[::1]:9000", S3Addressing: "virtual"},
 		"no SSH key":           {URL: "u@host:b"},
-		"no private key":       {URL: "u@host:b", SSHKey: []byte("hunter2")},
+		"no private key":       {URL: "u@host:b", SSHKey: secret.NewBytes([]byte("hunter2"))},
 	} {
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("want %q: %v", want, err)
@@ -64,7 +66,7 @@ func TestBucketURL(t *testing.T) {
 		"https://s3.us-east-1.amazonaws.com/b":      {URL: "s3://b", S3Addressing: "path"},
 		"http://b.host:9000":                        {URL: "s3://b", S3Endpoint: "http://host:9000", S3Addressing: "virtual"},
 	} {
-		c.S3AccessKey, c.S3SecretKey = "a", "b"
+		c.S3AccessKey, c.S3SecretKey = "a", secret.New("b")
 		if b, err := c.backend(stallTimeout); err != nil || b.(*s3).bucket.String() != want {
 			t.Errorf("want %s: %v, %v", want, b, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/secret"
 	"shoal/task/volume/target"
 )
 
@@ -40,7 +41,7 @@ func TestS3Failures(t *testing.T) {
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.body)
 		}))
-		config := target.Config{URL: "s3://b", S3Endpoint: server.URL, S3AccessKey: "a", S3SecretKey: "b", S3SessionToken: "token"}
+		config := target.Config{URL: "s3://b", S3Endpoint: server.URL, S3AccessKey: "a", S3SecretKey: secret.New("b"), S3SessionToken: secret.New("token")}
 		_, err := target.OpenWithStall(t.Context(), config, time.Minute)
 		if server.Close(); err == nil || !strings.Contains(err.Error(), c.want) || requests.Load() != c.requests {
 			t.Errorf("status %d: %d requests, %v", c.status, requests.Load(), err)

@@ -34,13 +34,13 @@ type s3 struct {
 }
 
 func newS3(c Config, at Location, dialer stallDialer) (*s3, error) {
-	if c.S3AccessKey == "" || c.S3SecretKey == "" {
+	if c.S3AccessKey == "" || c.S3SecretKey.IsZero() {
 		return nil, errors.New("no credentials: give an access key and a secret key")
 	}
 	s := &s3{
 		prefix:      at.Path,
 		region:      cmp.Or(c.S3Region, "us-east-1"),
-		credentials: credentials.Credentials{AccessKeyID: c.S3AccessKey, SecretAccessKey: c.S3SecretKey, SessionToken: c.S3SessionToken},
+		credentials: credentials.Credentials{AccessKeyID: c.S3AccessKey, SecretAccessKey: c.S3SecretKey.Reveal(), SessionToken: c.S3SessionToken.Reveal()},
 		transport:   &http.Transport{DialContext: dialer.dial, TLSClientConfig: &tls.Config{}, MaxIdleConnsPerHost: 8, DisableCompression: true},
 	}
 	if escape(s.region) != s.region || strings.Contains(s.region, "/") {

@@ -33,9 +33,9 @@ type sshHost struct {
 
 func newSSH(c Config, at Location, dialer stallDialer) (_ *sshHost, err error) {
 	s := &sshHost{at: at, dialer: dialer}
-	s.signer, err = ssh.ParsePrivateKey(c.SSHKey)
+	s.signer, err = ssh.ParsePrivateKey(c.SSHKey.Reveal())
 	switch {
-	case len(c.SSHKey) == 0:
+	case len(c.SSHKey.Reveal()) == 0:
 		return nil, errors.New("no SSH key: give a private key that the host accepts")
 	case errors.As(err, new(*ssh.PassphraseMissingError)):
 		return nil, errors.New("the SSH key has a passphrase: give a key without one")

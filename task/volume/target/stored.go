@@ -1,12 +1,15 @@
 package target
 
-import "shoal/internal/api"
+import (
+	"shoal/internal/api"
+	"shoal/internal/secret"
+)
 
 // ConfigOf returns the configuration for a target as the API describes it.
 func ConfigOf(t api.BackupTarget) Config {
 	return Config{
 		URL:            t.URL,
-		SSHKey:         []byte(t.SSHKey),
+		SSHKey:         secret.NewBytes([]byte(t.SSHKey.Reveal())),
 		SSHHostKey:     t.SSHHostKey,
 		S3Endpoint:     t.S3Endpoint,
 		S3Region:       t.S3Region,

@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"shoal/internal/secret"
 	"shoal/internal/test/backupservers"
 	"shoal/task/volume/target"
 )
@@ -142,7 +143,7 @@ func TestS3Login(t *testing.T) {
 	t.Parallel()
 	good := backupservers.S3(t, loopback)
 	c := good
-	c.S3SecretKey = "wrong"
+	c.S3SecretKey = secret.New("wrong")
 	refused(t, c, "check the access key and the secret key")
 	c = good
 	c.URL = "s3://missing"
