@@ -26,6 +26,7 @@ import (
 	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/bounded"
+	"shoal/internal/secret"
 )
 
 // LoginCommand is "shoal login".
@@ -66,9 +67,11 @@ func runLogin(ctx context.Context, cli *command.CLI, in command.Input) error {
 	person := in.Bool("oidc") || l.Provider != nil && !in.Changed("token") && !in.Bool("token-stdin")
 	if !person {
 		l.Provider = nil
-		if l.Token, err = askToken(cli, in, l.Host); err != nil {
+		token, err := askToken(cli, in, l.Host)
+		if err != nil {
 			return err
 		}
+		l.Token = secret.New(token)
 	}
 	root, err := recognize(ctx, cli, in, l)
 	if err != nil {
@@ -157,8 +160,8 @@ func recognize(ctx context.Context, cli *command.CLI, in command.Input, l *login
 		return nil, nil // ssh does
 	}
 	pin := cmp.Or(in.Text("pin"), command.Env("SHOAL_PIN", ""))
-	if pin == "" && l.Token != "" && login.TokenExpiry(l.Token).IsZero() {
-		secret, err := access.ParseSecret(l.Token)
+	if pin == "" && !l.Token.IsZero() && login.TokenExpiry(l.Token.Reveal()).IsZero() {
+		secret, err := access.ParseSecret(l.Token.Reveal())
 		if err != nil {
 			return nil, err
 		}
@@ -238,10 +241,10 @@ func showLogin(cli *command.CLI, l *login.Login) error {
 			p.Line("    unset %s    # it has precedence", name)
 		}
 	}
-	if until := login.TokenExpiry(l.Token); !until.IsZero() {
+	if until := login.TokenExpiry(l.Token.Reveal()); !until.IsZero() {
 		p.Line("")
 		switch {
-		case l.Provider != nil && l.Provider.RefreshToken != "":
+		case l.Provider != nil && !l.Provider.RefreshToken.IsZero():
 			p.Line("docker can use it until %s. Every command of shoal after that renews it for both.", until.Format(time.RFC3339))
 		default:
 			p.Line("The login ends at %s.", until.Format(time.RFC3339))

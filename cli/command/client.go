@@ -100,7 +100,7 @@ func (c *CLI) token() (string, error) {
 		return "", err
 	}
 	if l != nil {
-		return l.Token, nil
+		return l.Token.Reveal(), nil
 	}
 	return Env("SHOAL_TOKEN", ""), nil
 }

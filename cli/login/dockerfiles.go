@@ -157,8 +157,8 @@ func (l *Login) into(config dockerConfig) error {
 		}
 	}
 	delete(headers, "Authorization")
-	if l.Token != "" {
-		headers["Authorization"] = "Bearer " + l.Token
+	if !l.Token.IsZero() {
+		headers["Authorization"] = "Bearer " + l.Token.Reveal()
 	}
 	for key, value := range map[string]any{"HttpHeaders": headers, "currentContext": l.Name} {
 		raw, err := json.Marshal(value)

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"shoal/internal/secret"
 )
 
 // Login is what "shoal login" keeps for shoal itself, in a directory that is also a complete
@@ -22,8 +24,8 @@ type Login struct {
 
 	Host string // such as tcp://manager:2376
 	// Pin identifies the cluster's root certificate; see access.Pin.
-	Pin   string `json:",omitempty"`
-	Token string `json:",omitempty"` // of shoal, or an ID token
+	Pin   string       `json:",omitempty"`
+	Token secret.Value `json:",omitzero"` // of shoal, or an ID token
 	// Provider is set if a person logged in, and renews the ID token.
 	Provider *Provider `json:",omitempty"`
 }

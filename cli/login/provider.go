@@ -17,6 +17,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // Provider is where a login gets its ID tokens.
@@ -26,7 +27,7 @@ type Provider struct {
 	Scopes   []string `json:",omitempty"`
 	CA       string   `json:",omitempty"` // PEM; "" for the roots that this machine trusts
 	// RefreshToken gets another ID token, without the person.
-	RefreshToken string `json:",omitempty"`
+	RefreshToken secret.Value `json:",omitzero"`
 }
 
 // providerTime limits each request to a provider.
@@ -106,7 +107,7 @@ func (p *Provider) renew(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	token, err := config.TokenSource(ctx, &oauth2.Token{RefreshToken: p.RefreshToken}).Token()
+	token, err := config.TokenSource(ctx, &oauth2.Token{RefreshToken: p.RefreshToken.Reveal()}).Token()
 	if err != nil {
 		return "", err
 	}
@@ -115,7 +116,7 @@ func (p *Provider) renew(ctx context.Context) (string, error) {
 
 func (p *Provider) take(token *oauth2.Token) (string, error) {
 	if token.RefreshToken != "" {
-		p.RefreshToken = token.RefreshToken
+		p.RefreshToken = secret.New(token.RefreshToken)
 	}
 	id, _ := token.Extra("id_token").(string)
 	if id == "" {
@@ -149,12 +150,12 @@ const renewBefore = time.Minute
 
 // Renew replaces an ID token that is about to expire, also for docker.
 func (l *Login) Renew(ctx context.Context) error {
-	if l.Provider == nil || time.Until(TokenExpiry(l.Token)) > renewBefore {
+	if l.Provider == nil || time.Until(TokenExpiry(l.Token.Reveal())) > renewBefore {
 		return nil
 	}
 	again := fmt.Sprintf("log in again with \"shoal login --name %s\"", l.Name)
-	if l.Provider.RefreshToken == "" {
-		if time.Until(TokenExpiry(l.Token)) > 0 {
+	if l.Provider.RefreshToken.IsZero() {
+		if time.Until(TokenExpiry(l.Token.Reveal())) > 0 {
 			return nil
 		}
 		return fmt.Errorf("the login %s has expired, and %s gave nothing to renew it with: %s", l.Name, l.Provider.Issuer, again)
@@ -163,19 +164,19 @@ func (l *Login) Renew(ctx context.Context) error {
 	if err != nil {
 		// Another command may have renewed it at the same time: many providers accept a refresh
 		// token only once.
-		if other, err := Read(l.Name); err == nil && time.Until(TokenExpiry(other.Token)) > renewBefore {
+		if other, err := Read(l.Name); err == nil && time.Until(TokenExpiry(other.Token.Reveal())) > renewBefore {
 			*l = *other
 			return nil
 		}
 		return fmt.Errorf("the login %s cannot be renewed: %w; %s", l.Name, err, again)
 	}
-	l.Token = token
+	l.Token = secret.New(token)
 	return l.Store()
 }
 
 // AtProvider finds the provider that people can log in at among those that a cluster accepts, and
 // has them do so.
-func AtProvider(ctx context.Context, accepted []api.LoginIssuer, ca string, show func(*oauth2.DeviceAuthResponse)) (*Provider, string, error) {
+func AtProvider(ctx context.Context, accepted []api.LoginIssuer, ca string, show func(*oauth2.DeviceAuthResponse)) (*Provider, secret.Value, error) {
 	var failed []error
 	for _, i := range accepted {
 		p, asked := &Provider{Issuer: i.Issuer, ClientID: i.ClientID, Scopes: i.Scopes, CA: ca}, false
@@ -184,9 +185,9 @@ func AtProvider(ctx context.Context, accepted []api.LoginIssuer, ca string, show
 			show(d)
 		})
 		if err == nil || asked || ctx.Err() != nil {
-			return p, token, err
+			return p, secret.New(token), err
 		}
 		failed = append(failed, err)
 	}
-	return nil, "", errors.Join(failed...)
+	return nil, secret.Value{}, errors.Join(failed...)
 }
