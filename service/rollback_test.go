@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // TestRollbackHasItsLogins: a failed update to an image of another registry returns to the earlier
@@ -32,7 +33,7 @@ func TestRollbackHasItsLogins(t *testing.T) {
 			w.update(func(tx *store.Tx) error {
 				s, _ := tx.Services.Get("web")
 				s = api.Clone(s)
-				s.RegistryAuth, s.RegistryAuths = "b", logins
+				s.RegistryAuth, s.RegistryAuths = secret.New("b"), secret.MapValues(logins, secret.New)
 				return tx.Put(s)
 			})
 			w.wait(time.Minute)
@@ -41,7 +42,7 @@ func TestRollbackHasItsLogins(t *testing.T) {
 			if logins != nil {
 				want, present = logins, "a"
 			}
-			if s := w.service(); s.RegistryAuth != present || !maps.Equal(s.RegistryAuths, want) {
+			if s := w.service(); s.RegistryAuth.Reveal() != present || !maps.Equal(s.RegistryAuths, secret.MapValues(want, secret.New)) {
 				t.Errorf("%s: credentials %q, all %v; want %q, %v", name, s.RegistryAuth, s.RegistryAuths, present, want)
 			}
 		})

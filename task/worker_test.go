@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/task"
 	"shoal/task/fake"
 )
@@ -87,7 +88,7 @@ func (m *managers) want(desired swarm.TaskState, ids ...string) *api.NodeState {
 		if strings.HasPrefix(id, "checked") {
 			spec.TaskTemplate.ContainerSpec.Healthcheck = &container.HealthConfig{Test: []string{"CMD", "true"}}
 		}
-		s.Tasks[id] = &api.Assignment{Task: t, Revision: &api.Revision{Meta: api.Meta{ID: "r1"}, Spec: spec}, RegistryAuth: "c2VjcmV0"}
+		s.Tasks[id] = &api.Assignment{Task: t, Revision: &api.Revision{Meta: api.Meta{ID: "r1"}, Spec: spec}, RegistryAuth: secret.New("c2VjcmV0")}
 	}
 	m.state = s
 	return s

@@ -18,6 +18,7 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/registry"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 func buildFlags() flags.Set { return append(rebuildFlags(), buildAllFlag()) }
@@ -233,7 +234,7 @@ func readBuildInput(path string) ([]byte, error) {
 func (d *deployment) buildImage(ctx context.Context, b *imageBuild, quiet bool) (err error) {
 	r := api.BuildRequest{
 		BuildSubject: b.subject, BuildOptions: b.BuildOptions, Tag: api.NewBuildTag(), NewTag: true, Context: b.filesName,
-		Platforms: b.Platforms, NoCache: b.NoCache, Pull: b.Pull, Secrets: b.Secrets,
+		Platforms: b.Platforms, NoCache: b.NoCache, Pull: b.Pull, Secrets: secret.MapValues(b.Secrets, secret.NewBytes),
 	}
 	if r.Logins, err = d.buildLogins(ctx, b); err != nil {
 		return err
@@ -267,8 +268,8 @@ func (d *deployment) buildImage(ctx context.Context, b *imageBuild, quiet bool) 
 }
 
 // buildLogins returns the registries of a build's base images, with the user's credentials if they are to be sent.
-func (d *deployment) buildLogins(ctx context.Context, b *imageBuild) (map[string]string, error) {
-	logins := map[string]string{}
+func (d *deployment) buildLogins(ctx context.Context, b *imageBuild) (map[string]secret.Value, error) {
+	logins := map[string]secret.Value{}
 	for _, image := range buildcontext.BaseImages(b.Dockerfile, b.Args) {
 		auth := ""
 		if d.auth {
@@ -277,7 +278,7 @@ func (d *deployment) buildLogins(ctx context.Context, b *imageBuild) (map[string
 				return nil, err
 			}
 		}
-		logins[api.ImageHost(image)] = withSecret(auth)
+		logins[api.ImageHost(image)] = secret.New(withSecret(auth))
 	}
 	return logins, nil
 }

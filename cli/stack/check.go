@@ -16,6 +16,7 @@ import (
 	"shoal/cli/compose"
 	"shoal/cli/registry"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // Both deployments and plans are checked before anything is created: a deployment must not fail halfway.
@@ -150,9 +151,11 @@ func (d *deployment) preview(ctx context.Context, prune bool) error {
 		}
 		wish := api.PreviewRequest{ID: had.ID, Spec: spec}
 		if d.auth {
-			if wish.RegistryAuth, err = registry.Auth(ctx, spec.TaskTemplate.ContainerSpec.Image); err != nil {
+			auth, err := registry.Auth(ctx, spec.TaskTemplate.ContainerSpec.Image)
+			if err != nil {
 				return err
 			}
+			wish.RegistryAuth = secret.New(auth)
 		}
 		wishes = append(wishes, wish)
 	}
@@ -186,7 +189,7 @@ func (d *deployment) previews(ctx context.Context, wishes []api.PreviewRequest) 
 	err = d.Ask(ctx, http.MethodPost, "/shoal/preview", wishes, &previews)
 	if errdefs.IsNotImplemented(err) { // an older leader checks services without new objects
 		for i := range wishes {
-			wishes[i].New, wishes[i].RegistryAuth = nil, ""
+			wishes[i].New, wishes[i].RegistryAuth = nil, secret.Value{}
 			if !wishes[i].Remove {
 				wishes[i].Spec = d.withoutNew(wishes[i].Spec)
 			}

@@ -11,6 +11,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 )
 
 // Login is a registry with the cluster's credentials for it.
@@ -53,7 +54,7 @@ func SetRegistry(ctx context.Context, c *control.Control, l Login) error {
 		if old, ok := tx.Registries.One(store.ByName, host); ok {
 			r = api.Clone(old)
 		}
-		r.Host, r.Username, r.Auth = host, l.Username, auth
+		r.Host, r.Username, r.Auth = host, l.Username, secret.New(auth)
 		return tx.Put(r)
 	})
 }

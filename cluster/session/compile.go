@@ -8,6 +8,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // names returns the networks on which a service has its name, with its aliases
@@ -149,7 +150,7 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 	if ok {
 		a.Scope = svc.Scope()
 		if c != nil {
-			a.RegistryAuth = svc.RegistryAuthFor(c.Image) // the revision may be older than the service's spec
+			a.RegistryAuth = secret.New(svc.RegistryAuthFor(c.Image)) // the revision may be older than the service's spec
 		}
 		a.AllowFrom = anybody
 		if from := svc.Spec.Labels[api.AllowFromLabel]; from != "" {
@@ -160,7 +161,7 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 		a.Scope = t.OneOff.Scope
 	}
 	if c != nil && !api.Terminal(t.Status.State) {
-		a.ClusterAuth, a.MountAuths = v.RegistryAuth(c.Image), mountAuths(v, svc, c)
+		a.ClusterAuth, a.MountAuths = secret.New(v.RegistryAuth(c.Image)), mountAuths(v, svc, c)
 		a.PullLimit = v.ImageLimit(t.NodeID, &rev.Spec, !ok || svc.HasGuardedImages(t))
 	}
 	return a
@@ -168,7 +169,7 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 
 // mountAuths returns the credentials for the images that a container mounts. svc is nil if the service
 // was removed.
-func mountAuths(v *store.View, svc *api.Service, c *swarm.ContainerSpec) (out map[string][]string) {
+func mountAuths(v *store.View, svc *api.Service, c *swarm.ContainerSpec) (out map[string][]secret.Value) {
 	for _, image := range api.MountedImages(c) {
 		given := ""
 		if svc != nil {
@@ -176,9 +177,9 @@ func mountAuths(v *store.View, svc *api.Service, c *swarm.ContainerSpec) (out ma
 		}
 		if auths := v.RegistryAuths(image, given); auths != nil {
 			if out == nil {
-				out = map[string][]string{}
+				out = map[string][]secret.Value{}
 			}
-			out[api.ImageHost(image)] = auths
+			out[api.ImageHost(image)] = secret.NewAll(auths)
 		}
 	}
 	return out

@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // TestTasksGetTheirRegistrysLogin: during an update, tasks of the earlier revision still run an image
@@ -29,7 +30,7 @@ func TestTasksGetTheirRegistrysLogin(t *testing.T) {
 	} {
 		s := store.New()
 		err := s.Update(context.Background(), func(tx *store.Tx) error {
-			svc := &api.Service{Meta: api.Meta{ID: "s"}, RegistryAuth: tt.auth, RegistryAuths: tt.logins}
+			svc := &api.Service{Meta: api.Meta{ID: "s"}, RegistryAuth: secret.New(tt.auth), RegistryAuths: secret.MapValues(tt.logins, secret.New)}
 			svc.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "now.example/web"}
 			err := tx.Put(svc)
 			for _, id := range []string{"old", "now"} {
@@ -44,7 +45,7 @@ func TestTasksGetTheirRegistrysLogin(t *testing.T) {
 		}
 		for id, want := range map[string]string{"old": tt.old, "now": tt.now} {
 			task, _ := s.View().Tasks.Get(id)
-			if got := assignment(s.View(), task, tables{}).RegistryAuth; got != want {
+			if got := assignment(s.View(), task, tables{}).RegistryAuth; got.Reveal() != want {
 				t.Errorf("%s: the task with image %s.example/web gets %q, want %q", name, id, got, want)
 			}
 		}
@@ -58,16 +59,16 @@ func TestTasksGetLoginsOfMountedImages(t *testing.T) {
 	svc.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "web.example/web", Mounts: []mount.Mount{
 		{Type: mount.TypeImage, Source: "tools.example/a"}, {Type: mount.TypeImage, Source: "public.example/b"}, {Type: mount.TypeVolume, Source: "web.example/c"},
 	}}
-	svc.SetRegistryAuths(map[string]string{"tools.example": "service", "web.example": "web"})
+	svc.SetRegistryAuths(secret.MapValues(map[string]string{"tools.example": "service", "web.example": "web"}, secret.New))
 	r := &api.Revision{Meta: api.Meta{ID: "r"}, ServiceID: "s", Spec: svc.Spec}
 	task := &api.Task{Meta: api.Meta{ID: "t"}, ServiceID: "s", Revision: "r", NodeID: "n"}
 	if err := s.Update(context.Background(), func(tx *store.Tx) error {
-		return errors.Join(tx.Put(svc), tx.Put(r), tx.Put(task), tx.Put(&api.Registry{Meta: api.Meta{ID: "x"}, Host: "tools.example", Auth: "cluster"}))
+		return errors.Join(tx.Put(svc), tx.Put(r), tx.Put(task), tx.Put(&api.Registry{Meta: api.Meta{ID: "x"}, Host: "tools.example", Auth: secret.New("cluster")}))
 	}); err != nil {
 		t.Fatal(err)
 	}
-	a, want := assignment(s.View(), task, tables{}), map[string][]string{"tools.example": {"cluster", "service"}}
-	if !reflect.DeepEqual(a.MountAuths, want) || a.RegistryAuth != "web" || a.ClusterAuth != "" {
+	a, want := assignment(s.View(), task, tables{}), map[string][]secret.Value{"tools.example": {secret.New("cluster"), secret.New("service")}}
+	if !reflect.DeepEqual(a.MountAuths, want) || a.RegistryAuth.Reveal() != "web" || !a.ClusterAuth.IsZero() {
 		t.Errorf("mounted images %v, the container's %q and %q", a.MountAuths, a.ClusterAuth, a.RegistryAuth)
 	}
 }

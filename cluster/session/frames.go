@@ -98,10 +98,10 @@ type welcome struct {
 // all tasks.
 type task struct {
 	Task         *api.Task
-	RegistryAuth string              `json:",omitempty"`
-	ClusterAuth  string              `json:",omitempty"`
-	MountAuths   map[string][]string `json:",omitempty"`
-	Draining     bool                `json:",omitempty"`
+	RegistryAuth secret.Value              `json:",omitzero"`
+	ClusterAuth  secret.Value              `json:",omitzero"`
+	MountAuths   map[string][]secret.Value `json:",omitempty"`
+	Draining     bool                      `json:",omitempty"`
 	// AllowFrom is nil if its service is gone.
 	AllowFrom *string            `json:",omitempty"`
 	Scope     *api.Scope         `json:",omitempty"`

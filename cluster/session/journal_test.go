@@ -20,6 +20,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // wholeEndpoint compiles an endpoint from nothing.
@@ -130,13 +131,13 @@ func drawChange(t *rapid.T, tx *store.Tx) error {
 		n.Spec.Labels = allowFrom()
 		o = n
 	case 2, 3:
-		s := &api.Service{Meta: api.Meta{ID: pick("service", "s1", "s2")}, RegistryAuth: pick("auth", "", "x")}
+		s := &api.Service{Meta: api.Meta{ID: pick("service", "s1", "s2")}, RegistryAuth: secret.New(pick("auth", "", "x"))}
 		s.Spec.Name, s.Spec.Labels = s.ID, allowFrom()
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: pick("image", "a.example/x", "b.example/x")}
 		if rapid.Bool().Draw(t, "has logins") { // not from an earlier release
 			s.Previous = &swarm.ServiceSpec{}
 			s.Previous.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "a.example/x"}
-			s.SetRegistryAuths(map[string]string{"a.example": pick("login", "", "y"), "b.example": "z"})
+			s.SetRegistryAuths(map[string]secret.Value{"a.example": secret.New(pick("login", "", "y")), "b.example": secret.New("z")})
 		}
 		if s.Spec.Labels == nil {
 			s.Spec.Labels = map[string]string{}

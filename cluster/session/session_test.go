@@ -515,10 +515,10 @@ func TestCredentialsAloneAreSent(t *testing.T) {
 	state := func(auth string) *api.NodeState {
 		return &api.NodeState{
 			Node:  &api.Node{Meta: api.Meta{ID: "n", Version: 1}},
-			Tasks: map[string]*api.Assignment{"t": {Task: task, Revision: &api.Revision{Meta: api.Meta{ID: "r"}}, RegistryAuth: auth}},
+			Tasks: map[string]*api.Assignment{"t": {Task: task, Revision: &api.Revision{Meta: api.Meta{ID: "r"}}, RegistryAuth: secret.New(auth)}},
 		}
 	}
-	if frames := diff(state("old"), state("new")); len(frames) != 1 || frames[0].Task == nil || frames[0].Task.RegistryAuth != "new" {
+	if frames := diff(state("old"), state("new")); len(frames) != 1 || frames[0].Task == nil || frames[0].Task.RegistryAuth.Reveal() != "new" {
 		t.Fatalf("%+v", frames)
 	}
 	if frames := diff(state("old"), state("old")); len(frames) != 0 {

@@ -93,7 +93,7 @@ func (v *View) RegistryAuth(image string) string {
 	if !ok {
 		return ""
 	}
-	return r.Auth
+	return r.Auth.Reveal()
 }
 
 // RegistryAuths returns the credentials for an image in the order to try them: the cluster's, and then

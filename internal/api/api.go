@@ -275,8 +275,8 @@ type Service struct {
 	Endpoint         swarm.Endpoint // allocated ports and VIPs
 	UpdateStatus     *swarm.UpdateStatus
 	JobStatus        *swarm.JobStatus
-	Schedule         *Schedule `json:",omitempty"` // nil if the service does not run by one
-	RegistryAuth     string    // X-Registry-Auth as the client sent it; "" for none
+	Schedule         *Schedule    `json:",omitempty"` // nil if the service does not run by one
+	RegistryAuth     secret.Value // X-Registry-Auth as the client sent it; "" for none
 	// Unchanged is set if the last update changed nothing. Clients then see the current
 	// spec as the previous one, while Previous remains the target of a rollback.
 	Unchanged bool `json:",omitempty"`
@@ -299,7 +299,7 @@ type Service struct {
 	PreviousRequester *Requester `json:",omitempty"` // of Previous
 	// RegistryAuths are credentials by the registry that they were given for. RegistryAuth is that for the
 	// image in the spec. There are none if an earlier release stored the service.
-	RegistryAuths map[string]string `json:",omitempty"`
+	RegistryAuths map[string]secret.Value `json:",omitempty"`
 	// Listened are the TCP ports on which the last tasks accepted connections, since the service
 	// has none.
 	Listened []uint16 `json:",omitempty"`

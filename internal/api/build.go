@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"shoal/internal/secret"
 )
 
 // BuildRegistry is the host in the names of images that nodes build. No registry has this name, so a
@@ -117,12 +119,12 @@ type BuildRequest struct {
 	Platforms []string `json:",omitempty"`
 	// Context names the files among those of the stack: a node keeps the last ones of each name.
 	Context string
-	NoCache bool              `json:",omitempty"`
-	Pull    bool              `json:",omitempty"`
-	Secrets map[string][]byte `json:",omitempty"` // by ID
+	NoCache bool                    `json:",omitempty"`
+	Pull    bool                    `json:",omitempty"`
+	Secrets map[string]secret.Bytes `json:",omitempty"` // by ID
 	// Logins has the registries that the Dockerfile names, with credentials in the format of
 	// X-Registry-Auth. The leader replaces "" with those of the cluster.
-	Logins map[string]string `json:",omitempty"`
+	Logins map[string]secret.Value `json:",omitempty"`
 	// Limit is set by the leader, from the caller's rights; nil for no limit.
 	Limit *BuildLimit `json:",omitempty"`
 }

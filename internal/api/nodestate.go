@@ -58,11 +58,11 @@ func (s *NodeState) Network(id string) (*Network, bool) {
 type Assignment struct {
 	Task         *Task
 	Revision     *Revision
-	RegistryAuth string `json:",omitempty"` // credentials stored with the service
-	ClusterAuth  string `json:",omitempty"` // the cluster's credentials for the image's registry
+	RegistryAuth secret.Value `json:",omitzero"` // credentials stored with the service
+	ClusterAuth  secret.Value `json:",omitzero"` // the cluster's credentials for the image's registry
 	// MountAuths are the credentials for the images that the container mounts, by registry, in the
 	// order to try them.
-	MountAuths map[string][]string `json:",omitempty"`
+	MountAuths map[string][]secret.Value `json:",omitempty"`
 	// Draining is set if the task is to stop while other nodes may still send it new
 	// connections: its stop signal waits until they no longer do.
 	Draining bool `json:",omitempty"`

@@ -7,15 +7,17 @@ import (
 
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/secret"
 )
 
 // Registry holds the cluster's credentials for a registry, for all nodes and services
 // that pull from it. No answer shows Auth.
 type Registry struct {
 	Meta
-	Host     string // as in image references; docker.io for Docker Hub
-	Username string // "" for a token
-	Auth     string // in the format of X-Registry-Auth
+	Host     string       // as in image references; docker.io for Docker Hub
+	Username string       // "" for a token
+	Auth     secret.Value // in the format of X-Registry-Auth
 }
 
 // Kind implements Object.
@@ -67,29 +69,29 @@ func SplitRegistry(registry string) (host string, port uint16) {
 
 // AuthsByRegistry returns a service's credentials by registry. Earlier releases stored only one, for the
 // registry of the image in the spec beside it.
-func (s *Service) AuthsByRegistry() map[string]string {
-	if s.RegistryAuths != nil || s.RegistryAuth == "" {
+func (s *Service) AuthsByRegistry() map[string]secret.Value {
+	if s.RegistryAuths != nil || s.RegistryAuth.IsZero() {
 		return s.RegistryAuths
 	}
 	c := s.Spec.TaskTemplate.ContainerSpec
 	if c == nil || ImageHost(c.Image) == "" {
 		return nil
 	}
-	return map[string]string{ImageHost(c.Image): s.RegistryAuth}
+	return map[string]secret.Value{ImageHost(c.Image): s.RegistryAuth}
 }
 
 // RegistryAuthFor returns the credentials that were given for an image's registry; "" if there are none.
 func (s *Service) RegistryAuthFor(image string) string {
-	if s.RegistryAuths == nil && s.RegistryAuth == "" {
+	if s.RegistryAuths == nil && s.RegistryAuth.IsZero() {
 		return "" // as most services, which may have many tasks
 	}
-	return s.AuthsByRegistry()[ImageHost(image)]
+	return s.AuthsByRegistry()[ImageHost(image)].Reveal()
 }
 
 // SetRegistryAuths stores the credentials that the present and the previous spec can use. It must be
 // called whenever one of these has changed.
-func (s *Service) SetRegistryAuths(known map[string]string) {
-	s.RegistryAuths, s.RegistryAuth = nil, ""
+func (s *Service) SetRegistryAuths(known map[string]secret.Value) {
+	s.RegistryAuths, s.RegistryAuth = nil, secret.Value{}
 	if len(known) == 0 {
 		return
 	}
@@ -97,11 +99,11 @@ func (s *Service) SetRegistryAuths(known map[string]string) {
 		for i, image := range ImagesOf(spec) {
 			host := ImageHost(image)
 			auth := known[host]
-			if host == "" || auth == "" {
+			if host == "" || auth.IsZero() {
 				continue
 			}
 			if s.RegistryAuths == nil {
-				s.RegistryAuths = map[string]string{}
+				s.RegistryAuths = map[string]secret.Value{}
 			}
 			s.RegistryAuths[host] = auth
 			if spec == &s.Spec && i == 0 {

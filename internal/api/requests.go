@@ -6,6 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/secret"
 )
 
 const (
@@ -27,7 +29,7 @@ type PreviewRequest struct {
 	// specs refer to them by name. Secrets and configs need no data here.
 	New *NewObjects `json:",omitempty"`
 	// RegistryAuth is the X-Registry-Auth header that the request would have.
-	RegistryAuth string `json:",omitempty"`
+	RegistryAuth secret.Value `json:",omitzero"`
 }
 
 // Preview is what the cluster would do with a PreviewRequest.

@@ -12,6 +12,7 @@ import (
 	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 )
@@ -110,7 +111,7 @@ func TestOwnerReplacesSharedSecret(t *testing.T) {
 	after, other := w.Service(web), api.Clone(before)
 	other.Revision = after.Revision
 	credentials := api.Clone(after)
-	credentials.RegistryAuth = "other"
+	credentials.RegistryAuth = secret.New("other")
 	for what, c := range map[string]struct {
 		is   *api.Service
 		want bool

@@ -115,6 +115,19 @@ func NewAllBytes(keys [][]byte) []Bytes { return convert(keys, NewBytes) }
 // RevealAllBytes returns the data of secrets. A nil list stays nil.
 func RevealAllBytes(keys []Bytes) [][]byte { return convert(keys, Bytes.Reveal) }
 
+// MapValues converts the values of a map, as in MapValues(logins, New) or MapValues(logins, Value.Reveal). A nil map
+// stays nil.
+func MapValues[From, To any](byName map[string]From, to func(From) To) map[string]To {
+	if byName == nil {
+		return nil
+	}
+	out := make(map[string]To, len(byName))
+	for name, value := range byName {
+		out[name] = to(value)
+	}
+	return out
+}
+
 func convert[From, To any](list []From, to func(From) To) []To {
 	if list == nil {
 		return nil

@@ -60,7 +60,7 @@ func TestCanaryCredentials(t *testing.T) {
 	s := w.Create(controltest.Spec("web-canary", func(s *swarm.ServiceSpec) {
 		s.Labels = map[string]string{api.CanaryOfLabel: "web", api.CanaryLabel: "10%"}
 	}))
-	if s.RegistryAuth != auth {
+	if s.RegistryAuth.Reveal() != auth {
 		t.Errorf("credentials %q, want %q", s.RegistryAuth, auth)
 	}
 }

@@ -126,7 +126,7 @@ func (a Decision) Record(tx *store.Tx, s *api.Service) error {
 func LoginsFor(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth string) func(image string) []string {
 	given := Credentials(v, old, spec, auth)
 	return func(image string) []string {
-		return v.RegistryAuths(image, given[api.ImageHost(image)])
+		return v.RegistryAuths(image, given[api.ImageHost(image)].Reveal())
 	}
 }
 

@@ -11,12 +11,13 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // Credentials returns the credentials by registry that a service can use once it has a spec. old is nil
 // for a new service. auth is the client's X-Registry-Auth header; "" for none.
-func Credentials(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth string) map[string]string {
-	known := map[string]string{}
+func Credentials(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth string) map[string]secret.Value {
+	known := map[string]secret.Value{}
 	for _, s := range relatives(v, old, spec) {
 		maps.Copy(known, s.AuthsByRegistry())
 	}
@@ -28,7 +29,7 @@ func Credentials(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth 
 		images = append(images, api.ImagesOf(&old.Spec)...)
 	}
 	if host := givenFor(auth, images); host != "" {
-		known[host] = auth
+		known[host] = secret.New(auth)
 	}
 	return known
 }

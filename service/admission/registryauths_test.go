@@ -10,6 +10,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -26,7 +27,7 @@ func login(t *testing.T, user, server string) string {
 
 func wantAuths(w *controltest.World, what, id, present string, all map[string]string) {
 	w.T.Helper()
-	if s := w.Service(id); s.RegistryAuth != present || !maps.Equal(s.RegistryAuths, all) {
+	if s := w.Service(id); s.RegistryAuth.Reveal() != present || !maps.Equal(s.RegistryAuths, secret.MapValues(all, secret.New)) {
 		w.T.Errorf("%s: credentials %q, all %v; want %q, %v", what, s.RegistryAuth, s.RegistryAuths, present, all)
 	}
 }
@@ -129,7 +130,7 @@ func TestLoginsOfEarlierReleases(t *testing.T) {
 	w := controltest.New(t)
 	const auth = "eyJ1c2VybmFtZSI6ImFubiJ9"
 	s := api.Clone(w.Create(controltest.Spec("web", controltest.Image("private.example.com/web"))))
-	s.RegistryAuth, s.RegistryAuths = auth, nil
+	s.RegistryAuth, s.RegistryAuths = secret.New(auth), nil
 	w.Put(s)
 	w.Change(s.ID, controltest.Image("other.example.net/web"))
 	wantAuths(w, "another registry", s.ID, "", map[string]string{"private.example.com": auth})

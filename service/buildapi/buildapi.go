@@ -13,6 +13,7 @@ import (
 	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 	"shoal/service"
 	"shoal/service/admission"
 	"shoal/service/specs"
@@ -141,13 +142,13 @@ func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node st
 
 // withClusterLogins returns the credentials for the registries that a build names: the client's, or else
 // the cluster's, with which every service may pull, too.
-func withClusterLogins(v *store.View, given map[string]string) map[string]string {
-	logins := map[string]string{}
+func withClusterLogins(v *store.View, given map[string]secret.Value) map[string]secret.Value {
+	logins := map[string]secret.Value{}
 	for host, auth := range given {
-		if r, ok := v.Registries.One(store.ByName, host); ok && auth == "" {
+		if r, ok := v.Registries.One(store.ByName, host); ok && auth.IsZero() {
 			auth = r.Auth
 		}
-		if auth != "" {
+		if !auth.IsZero() {
 			logins[host] = auth
 		}
 	}

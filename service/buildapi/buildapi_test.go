@@ -15,6 +15,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/buildapi"
 )
 
@@ -143,15 +144,15 @@ func TestRefusedBuilds(t *testing.T) {
 func TestNodeGetsOnlyNamedLogins(t *testing.T) {
 	w, fake := cluster(t)
 	for _, host := range []string{"a", "b", "unnamed"} {
-		w.Put(&api.Registry{Meta: api.Meta{ID: "registry-" + host}, Host: host, Auth: "cluster"})
+		w.Put(&api.Registry{Meta: api.Meta{ID: "registry-" + host}, Host: host, Auth: secret.New("cluster")})
 	}
 	r := request("shop")
-	r.Logins = map[string]string{"a": "", "b": "client", "public": ""}
+	r.Logins = map[string]secret.Value{"a": {}, "b": secret.New("client"), "public": {}}
 	if _, _, err := buildapi.Start(t.Context(), w.Control, r); err != nil {
 		t.Fatal(err)
 	}
 	var got api.BuildRequest
-	if _, raw, err := api.ReadFrame(fake); err != nil || json.Unmarshal(raw, &got) != nil || fmt.Sprint(got.Logins) != "map[a:cluster b:client]" {
+	if _, raw, err := api.ReadFrame(fake); err != nil || json.Unmarshal(raw, &got) != nil || fmt.Sprint(secret.MapValues(got.Logins, secret.Value.Reveal)) != "map[a:cluster b:client]" {
 		t.Errorf("got %v, %v", got.Logins, err)
 	}
 }

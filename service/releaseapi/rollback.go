@@ -188,7 +188,7 @@ func restoreService(ctx context.Context, c *control.Control, stack string, s *re
 		}
 		to := serviceapi.Restored{Spec: spec, Images: s.Images, Unprepared: s.Unprepared, Requester: s.Requester}
 		if !ok || present.RegistryAuthFor(spec.TaskTemplate.ContainerSpec.Image) == "" { // otherwise, its own are newer
-			to.RegistryAuth = s.RegistryAuth
+			to.RegistryAuth = s.RegistryAuth.Reveal()
 		}
 		if id, err = serviceapi.Restore(ctx, c, present, to); !errors.Is(err, control.ErrOutOfSequence) {
 			break

@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/service"
 	"shoal/service/releases"
 	"shoal/service/serviceapi"
@@ -50,7 +51,7 @@ func (r *stateReader) service(s *api.Service, spec swarm.ServiceSpec, revision s
 	if rev, ok := r.view.Revisions.Get(revision); ok {
 		out.Images, out.Unprepared = rev.Images, service.Unprepared(s, rev)
 	}
-	out.RegistryAuth = s.RegistryAuthFor(task.ContainerSpec.Image)
+	out.RegistryAuth = secret.New(s.RegistryAuthFor(task.ContainerSpec.Image))
 	out.Followed = s.Followed != nil && s.Followed.Last == task.ContainerSpec.Image
 	for i, a := range task.Networks {
 		n, ok := r.view.Networks.Get(a.Target)

@@ -17,6 +17,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // State is a stack as a release left it.
@@ -37,7 +38,7 @@ type Service struct {
 	// the stack's have no ID: they mean the current version.
 	Spec         swarm.ServiceSpec
 	Images       api.ImageSet     `json:",omitzero"`
-	RegistryAuth string           `json:",omitempty"`
+	RegistryAuth secret.Value     `json:",omitzero"`
 	After        []api.Dependency `json:",omitempty"`
 	// Unprepared is set if the command before its update had not succeeded.
 	Unprepared bool `json:",omitempty"`

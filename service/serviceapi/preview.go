@@ -29,10 +29,10 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 	}
 	changes := make([]*change, len(wishes))
 	for i, w := range wishes {
-		if err := validateAuth(w.RegistryAuth); err != nil {
+		if err := validateAuth(w.RegistryAuth.Reveal()); err != nil {
 			return nil, err
 		}
-		changes[i] = newService(w.Spec, w.RegistryAuth)
+		changes[i] = newService(w.Spec, w.RegistryAuth.Reveal())
 		changes[i].ref, changes[i].remove, changes[i].anyVersion, changes[i].ahead = w.ID, w.Remove, true, w.New
 	}
 	r := rehearse(ctx, c, changes)

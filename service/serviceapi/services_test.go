@@ -168,7 +168,7 @@ func TestRegistryAuthIsKeptAndNeverShown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := w.Change(id, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }); s.RegistryAuth != auth {
+	if s := w.Change(id, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }); s.RegistryAuth.Reveal() != auth {
 		t.Fatalf("lost credentials: %q", s.RegistryAuth)
 	}
 	s := w.Service(id)
@@ -177,7 +177,7 @@ func TestRegistryAuthIsKeptAndNeverShown(t *testing.T) {
 	if err := serviceapi.Update(t.Context(), w.Control, id, serviceapi.UpdateRequest{Version: s.Version, Spec: s.Spec, RegistryAuth: "e30="}); err != nil {
 		t.Fatal(err)
 	}
-	if got := w.Service(id); got.RegistryAuth != "e30=" || got.Revision != s.Revision {
+	if got := w.Service(id); got.RegistryAuth.Reveal() != "e30=" || got.Revision != s.Revision {
 		t.Fatalf("new credentials: %q, revision changed: %v", got.RegistryAuth, got.Revision != s.Revision)
 	}
 	shown, err := serviceapi.Get(w.Control, id, true)

@@ -18,6 +18,7 @@ import (
 	"github.com/tonistiigi/fsutil"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/task/builder"
 	"shoal/task/builder/buildkit"
 )
@@ -45,7 +46,7 @@ func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Write
 func buildWith(ctx context.Context, c *client.Client, job builder.Job, isClassic bool, progress io.Writer) (id string, err error) {
 	logins := map[string]registry.AuthConfig{}
 	for host, encoded := range job.Logins {
-		login, err := registry.DecodeAuthConfig(encoded)
+		login, err := registry.DecodeAuthConfig(encoded.Reveal())
 		if err != nil {
 			return "", fmt.Errorf("the credentials for %s are unreadable", host)
 		}
@@ -109,7 +110,7 @@ func newBuildSession(job builder.Job, logins map[string]registry.AuthConfig) *bu
 	// applying the context's, which may not be the one that counts.
 	beside := builder.Texts(map[string]string{"Dockerfile": job.Dockerfile, "Dockerfile.dockerignore": "# applied\n"}, time.Now())
 	return &buildkit.Session{
-		ID: api.NewID(), Key: job.Files.Key, Secrets: job.Secrets, Logins: logins,
+		ID: api.NewID(), Key: job.Files.Key, Secrets: secret.MapValues(job.Secrets, secret.Bytes.Reveal), Logins: logins,
 		Dirs: map[string]fsutil.FS{"context": job.Files, "dockerfile": beside},
 	}
 }

@@ -5,16 +5,19 @@ import (
 	"strings"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // credentials returns the credentials to try at an image's registry, in order. The
 // cluster's come first, because they are kept up to date. Those sent with the service
 // may have expired, but may also be the only ones that can read this image.
-func credentials(a *api.Assignment) []string { return useful(a.ClusterAuth, a.RegistryAuth) }
+func credentials(a *api.Assignment) []string {
+	return useful(a.ClusterAuth.Reveal(), a.RegistryAuth.Reveal())
+}
 
 // mountCredentials is credentials for an image that the container mounts.
 func mountCredentials(a *api.Assignment, image string) []string {
-	return useful(append([]string{""}, a.MountAuths[api.ImageHost(image)]...)...)
+	return useful(append([]string{""}, secret.RevealAll(a.MountAuths[api.ImageHost(image)])...)...)
 }
 
 // useful returns the credentials that differ and are any. If there are none, the last one remains: an

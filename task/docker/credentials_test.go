@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 func TestCredentials(t *testing.T) {
@@ -21,7 +22,7 @@ func TestCredentials(t *testing.T) {
 		{"c", "s", []string{"c", "s"}},
 		{"c", "c", []string{"c"}},
 	} {
-		if got := credentials(&api.Assignment{ClusterAuth: tt.cluster, RegistryAuth: tt.service}); !slices.Equal(got, tt.want) {
+		if got := credentials(&api.Assignment{ClusterAuth: secret.New(tt.cluster), RegistryAuth: secret.New(tt.service)}); !slices.Equal(got, tt.want) {
 			t.Errorf("%q and %q: %q", tt.cluster, tt.service, got)
 		}
 	}

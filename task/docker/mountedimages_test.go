@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/task"
 )
 
@@ -56,8 +57,8 @@ func TestMountedImagesArePulled(t *testing.T) {
 	x := e.WithMountedImages(present{})
 	pull := func(images ...string) error {
 		a := &api.Assignment{
-			Revision: &api.Revision{Meta: api.Meta{ID: api.NewID()}}, ClusterAuth: "container",
-			MountAuths: map[string][]string{"private.example": {"old", "new"}},
+			Revision: &api.Revision{Meta: api.Meta{ID: api.NewID()}}, ClusterAuth: secret.New("container"),
+			MountAuths: map[string][]secret.Value{"private.example": {secret.New("old"), secret.New("new")}},
 		}
 		c := &swarm.ContainerSpec{Image: "web", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}}
 		for _, image := range images {

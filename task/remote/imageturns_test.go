@@ -15,6 +15,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 // TestImageTurns: of many nodes that need an image, one asks the registry.
@@ -169,7 +170,7 @@ func nodesWith(t *testing.T, registry Manifests) (*Nodes, func(node string, r ap
 	r := &api.Revision{Meta: api.Meta{ID: "r"}}
 	r.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: pinnedImage}
 	service := func(id, auth string) *api.Service {
-		out := &api.Service{Meta: api.Meta{ID: id}, Spec: r.Spec, RegistryAuth: auth}
+		out := &api.Service{Meta: api.Meta{ID: id}, Spec: r.Spec, RegistryAuth: secret.New(auth)}
 		out.Spec.Name = id
 		return out
 	}

@@ -43,7 +43,7 @@ func state() *api.NodeState {
 		r := &api.Revision{}
 		r.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Secrets: []*swarm.SecretReference{{SecretID: service}}}
 		t := &api.Task{Meta: api.Meta{ID: id}, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
-		s.Tasks[id] = &api.Assignment{Task: t, Revision: r, Stay: stay, RegistryAuth: "a", ClusterAuth: "b", MountAuths: map[string][]string{"r": {"c"}}}
+		s.Tasks[id] = &api.Assignment{Task: t, Revision: r, Stay: stay, RegistryAuth: secret.New("a"), ClusterAuth: secret.New("b"), MountAuths: map[string][]secret.Value{"r": {secret.New("c")}}}
 		s.Files[service], s.Pieces[service] = &api.File{Pieces: []string{service}}, &api.Chunk{Data: secret.NewBytes([]byte(password))}
 	}
 	add("till", "here", true)
@@ -69,7 +69,7 @@ func TestSelect(t *testing.T) {
 	expectKeys(t, "chunks", s.Pieces, "till")
 	expectKeys(t, "remotes", s.Remotes, "far@peer", "till@peer")
 	expectKeys(t, "endpoints", s.Endpoints, "far", "till", "web")
-	if a := s.Tasks["till@here"]; a.RegistryAuth+a.ClusterAuth != "" || a.MountAuths != nil {
+	if a := s.Tasks["till@here"]; !a.RegistryAuth.IsZero() || !a.ClusterAuth.IsZero() || a.MountAuths != nil {
 		t.Errorf("credentials are kept: %+v", a)
 	}
 	if s.Addresses != nil || s.GossipKeys != nil || s.Peers["peer"].Down || len(s.Endpoints["web"].Backends) > 0 {
