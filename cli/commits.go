@@ -10,7 +10,6 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/stack"
 	"shoal/internal/api"
-	"shoal/internal/secret"
 	"shoal/internal/visible"
 )
 
@@ -55,7 +54,7 @@ func (s *invocation) deployCommit(ctx context.Context, cli *command.CLI, in comm
 	}
 	within := s.app.newInvocation(ctx, strings.NewReader(""), cli.Err, cli.Err)
 	defer within.Close()
-	within.Checkout = &command.Checkout{Source: job.Source(job.Commit), AgeKeys: secret.New(job.Keys)}
+	within.Checkout = &command.Checkout{Source: job.Source(job.Commit), AgeKeys: job.Keys}
 	args, err := stack.CommitArgs(job.GitSpec)
 	if err == nil {
 		err = within.run(ctx, append([]string{"shoal", "--host", host}, args...))

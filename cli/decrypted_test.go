@@ -89,7 +89,7 @@ func (s *encryptedStack) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // deployCommit deploys the directory as the leader does for a stack from git, and returns the error and the output.
 func (s *encryptedStack) deployCommit() (failure, output string) {
 	spec := api.GitSpec{Stack: "shop", Path: ".", Files: []string{"compose.yml"}, EnvFiles: []string{"vars.age"}, ResolveImage: "never"}
-	job, _ := json.Marshal(api.GitJob{GitSpec: spec, Keys: secret.New(s.key).Reveal()})
+	job, _ := json.Marshal(api.GitJob{GitSpec: spec, Keys: secret.New(s.key)})
 	var answer, printed bytes.Buffer
 	app := App{EnterCommit: func(string) (string, error) { return encryptedStackHost, nil }}
 	app.Run(s.Context(), []string{"shoal", "system", "deploy", "."}, bytes.NewReader(job), &answer, &printed)

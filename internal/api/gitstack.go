@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/hex"
 	"time"
+
+	"shoal/internal/secret"
 )
 
 // GitStack is a stack that follows a repository: the leader deploys each commit that its ref comes to.
@@ -121,7 +123,7 @@ type GitStatus struct {
 type GitFetch struct {
 	URL, Ref    string
 	HostKey     string
-	Credentials []byte
+	Credentials secret.Bytes
 	// Guarded refuses the addresses of OnlyFromNode.
 	Guarded bool
 	// Dir gets the commit's files, unless it is "" or the commit is Have.
@@ -142,7 +144,7 @@ type GitCommit struct {
 type GitJob struct {
 	GitSpec
 	Commit string
-	Keys   string // the data of the secret AgeKeys
+	Keys   secret.Value // the data of the secret AgeKeys
 }
 
 // ConvergeWithin returns how long the services may take to converge.

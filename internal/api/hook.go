@@ -1,13 +1,17 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"shoal/internal/secret"
+)
 
 // Hook is an address that has the cluster look for something new at once: a commit of a stack that follows a
 // repository, or else images of its services.
 type Hook struct {
 	Meta
 	HookSpec
-	Secret string
+	Secret secret.Value
 	// Requester has created it. It works only while they may read and update its services. Images are updated with
 	// their present rights, and commits are deployed with those of the GitStack's requester.
 	Requester *Requester `json:",omitempty"`

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"shoal/internal/api"
+	"shoal/internal/secret"
 	"shoal/internal/test/gitserver"
 )
 
@@ -28,7 +29,7 @@ func listen(t *testing.T) net.Listener {
 
 func overHTTP(t *testing.T) (*gitserver.Repository, api.GitFetch) {
 	r, l := gitserver.New(t), listen(t)
-	return r, api.GitFetch{URL: "http://" + l.Addr().String() + r.ServeHTTP(l), Credentials: []byte("\uFEFF" + gitserver.Token + "\r\n")}
+	return r, api.GitFetch{URL: "http://" + l.Addr().String() + r.ServeHTTP(l), Credentials: secret.NewBytes([]byte("\uFEFF" + gitserver.Token + "\r\n"))}
 }
 
 func fetched(t *testing.T, f api.GitFetch) (api.GitCommit, string) {
@@ -146,10 +147,12 @@ func TestHTTPErrors(t *testing.T) {
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>private</html>") }))
 	defer page.Close()
 	for want, change := range map[string]func(*api.GitFetch){
-		"asks for credentials":             func(f *api.GitFetch) { f.Credentials = nil },
-		"does not accept the credentials":  func(f *api.GitFetch) { f.Credentials = []byte("ada:other") },
-		"HTTPS needs TOKEN":                func(f *api.GitFetch) { f.Credentials = []byte("-----BEGIN OPENSSH PRIVATE KEY-----\n") },
-		"one line in UTF-8":                func(f *api.GitFetch) { f.Credentials = []byte("\xff\xfet\x00") },
+		"asks for credentials":            func(f *api.GitFetch) { f.Credentials = secret.Bytes{} },
+		"does not accept the credentials": func(f *api.GitFetch) { f.Credentials = secret.NewBytes([]byte("ada:other")) },
+		"HTTPS needs TOKEN": func(f *api.GitFetch) {
+			f.Credentials = secret.NewBytes([]byte("-----BEGIN OPENSSH PRIVATE KEY-----\n"))
+		},
+		"one line in UTF-8":                func(f *api.GitFetch) { f.Credentials = secret.NewBytes([]byte("\xff\xfet\x00")) },
 		"no such repository":               func(f *api.GitFetch) { f.URL += "2" },
 		"not that of a git server":         func(f *api.GitFetch) { f.URL = page.URL + "/a" },
 		"must be https://HOST/PATH":        func(f *api.GitFetch) { f.URL = r.Dir },
@@ -171,7 +174,7 @@ func TestSSH(t *testing.T) {
 	r, l := gitserver.New(t), listen(t)
 	key, hostKeys := r.ServeSSH(l)
 	r.Commit("first", "v", "1")
-	f := api.GitFetch{URL: "ssh://git@" + l.Addr().String() + "/shop.git", Credentials: []byte(strings.ReplaceAll(string(key), "\n", "\r\n"))}
+	f := api.GitFetch{URL: "ssh://git@" + l.Addr().String() + "/shop.git", Credentials: secret.NewBytes([]byte(strings.ReplaceAll(string(key), "\n", "\r\n")))}
 	for pinned, want := range map[string]string{"": hostKeys[0], hostKeys[0]: hostKeys[0], hostKeys[1]: hostKeys[1]} {
 		f.HostKey = pinned
 		found, dir := fetched(t, f)
@@ -182,9 +185,10 @@ func TestSSH(t *testing.T) {
 	f.HostKey = "SHA256:other"
 	refused(t, f, "is "+hostKeys[0]+", not SHA256:other")
 	f.HostKey = ""
-	f.Credentials, _ = gitserver.New(t).ServeSSH(listen(t))
+	otherKey, _ := gitserver.New(t).ServeSSH(listen(t))
+	f.Credentials = secret.NewBytes(otherKey)
 	refused(t, f, "does not accept the key")
-	f.Credentials = []byte("ssh-ed25519 AAAA")
+	f.Credentials = secret.NewBytes([]byte("ssh-ed25519 AAAA"))
 	refused(t, f, "without .pub")
 }
 

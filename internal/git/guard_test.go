@@ -10,6 +10,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/outbound"
+	"shoal/internal/secret"
 	"shoal/internal/test/gitserver"
 )
 
@@ -26,7 +27,7 @@ func TestGuardedConnectsToNoLoopbackAddress(t *testing.T) {
 	address := server.Listener.Addr().String()
 	for _, host := range []string{address, strings.Replace(address, "127.0.0.1", "localhost", 1)} {
 		for scheme, credentials := range map[string][]byte{"http://": nil, "https://": nil, "ssh://git@": key} {
-			refused(t, api.GitFetch{URL: scheme + host + "/shop.git", Credentials: credentials, Guarded: true}, outbound.ErrRefused.Error())
+			refused(t, api.GitFetch{URL: scheme + host + "/shop.git", Credentials: secret.NewBytes(credentials), Guarded: true}, outbound.ErrRefused.Error())
 		}
 		if err := SetStatus(t.Context(), "http://"+host+"/team/shop.git", "good", true, Status{Commit: "abc"}); !errors.Is(err, outbound.ErrRefused) {
 			t.Errorf("status at %s: %v", host, err)

@@ -72,15 +72,15 @@ func connect(ctx context.Context, f api.GitFetch) (*session, error) {
 	}
 	if s.refs, err = s.AdvertisedReferencesContext(ctx); err != nil {
 		_ = s.Close()
-		return nil, explain(err, len(f.Credentials) > 0)
+		return nil, explain(err, len(f.Credentials.Reveal()) > 0)
 	}
 	return s, nil
 }
 
 func (s *session) dialHTTP(e *transport.Endpoint, f api.GitFetch) (err error) {
 	var auth transport.AuthMethod
-	if len(f.Credentials) > 0 {
-		user, token, err := Token(f.Credentials)
+	if len(f.Credentials.Reveal()) > 0 {
+		user, token, err := Token(f.Credentials.Reveal())
 		if err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ var hostKeyTypes = [][]string{
 }
 
 func (s *session) dialSSH(e *transport.Endpoint, f api.GitFetch) error {
-	signer, err := sshKey(f.Credentials)
+	signer, err := sshKey(f.Credentials.Reveal())
 	if err != nil {
 		return err
 	}

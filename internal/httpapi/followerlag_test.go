@@ -19,6 +19,7 @@ import (
 	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 )
 
 // laggingGuard is a follower that learns of a client's token or certificate only after it has looked for it twice.
@@ -164,7 +165,7 @@ func TestFollowerWaitsForNewHook(t *testing.T) {
 	h.node.alone = state
 	h.node.set(h.node.Status(), nil)
 	h.handler.(*server).node = &laggingNode{fakeNode: h.node, catchUp: func() {
-		hook := &api.Hook{Meta: api.Meta{ID: "new"}, HookSpec: api.HookSpec{Name: "shop", Stack: "shop"}, Secret: "right"}
+		hook := &api.Hook{Meta: api.Meta{ID: "new"}, HookSpec: api.HookSpec{Name: "shop", Stack: "shop"}, Secret: secret.New("right")}
 		if err := state.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(hook) }); err != nil {
 			t.Error(err)
 		}

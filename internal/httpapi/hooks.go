@@ -77,7 +77,7 @@ func verifyCall(w http.ResponseWriter, r *request, h *api.Hook) error {
 	connection := http.NewResponseController(streaming(w))
 	_ = connection.SetReadDeadline(time.Now().Add(callTime)) // not all connections have one
 	r.Body = http.MaxBytesReader(w, r.Body, maxCall)
-	err := hookapi.Verify(r.Request, h.Secret, time.Now())
+	err := hookapi.Verify(r.Request, h.Secret.Reveal(), time.Now())
 	if err == nil {
 		// Only a signature needs the body, but some clients hang if a call succeeds before they have sent all of it.
 		_, err = io.Copy(io.Discard, r.Body)

@@ -80,7 +80,7 @@ func newWorld(t testing.TB) *world {
 		for _, stack := range []string{"shop", "blog"} {
 			err = errors.Join(err, tx.Put(volume(stack)),
 				tx.Put(&api.GitStack{Meta: api.Meta{ID: stack}, GitSpec: api.GitSpec{Stack: stack}}),
-				tx.Put(&api.Hook{Meta: api.Meta{ID: stack}, HookSpec: api.HookSpec{Name: stack, Stack: stack}, Secret: "x"}))
+				tx.Put(&api.Hook{Meta: api.Meta{ID: stack}, HookSpec: api.HookSpec{Name: stack, Stack: stack}, Secret: secret.New("x")}))
 		}
 		return err
 	}); err != nil {

@@ -15,6 +15,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/git"
 	"shoal/internal/notify"
+	"shoal/internal/secret"
 )
 
 const (
@@ -38,7 +39,7 @@ type deployment struct {
 	dir     string
 	job     api.GitJob
 	as      access.Caller
-	token   string // for the commit's status
+	token   secret.Value // for the commit's status
 	record  api.GitDeployment
 	guarded bool   // see api.GitFetch
 	refused string // see api.GitCommit
@@ -163,12 +164,12 @@ func (d *deployment) edit(ctx context.Context, edit func(*api.GitDeployment)) {
 const reportTimeout = 5 * time.Second
 
 func (d *deployment) report(ctx context.Context, state git.State, text string) error {
-	if d.token == "" {
+	if d.token.IsZero() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	return d.SetStatus(ctx, d.job.URL, d.token, d.guarded, git.Status{Commit: d.job.Commit, Context: "shoal/" + d.job.Stack, State: state, Description: text})
+	return d.SetStatus(ctx, d.job.URL, d.token.Reveal(), d.guarded, git.Status{Commit: d.job.Commit, Context: "shoal/" + d.job.Stack, State: state, Description: text})
 }
 
 // tail keeps the last lines of what is written.

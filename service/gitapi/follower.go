@@ -19,6 +19,7 @@ import (
 	"shoal/internal/control"
 	"shoal/internal/git"
 	"shoal/internal/notify"
+	"shoal/internal/secret"
 )
 
 const (
@@ -182,9 +183,9 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*de
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	d := &deployment{follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: by.Caller(), token: given.statusToken, guarded: by.IsGuarded(g.Stack)}
+	d := &deployment{follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: by.Caller(), token: secret.New(given.statusToken), guarded: by.IsGuarded(g.Stack)}
 	found, err := f.Control.Repositories.Fetch(ctx, api.GitFetch{
-		URL: g.URL, Ref: g.Ref, HostKey: g.HostKey, Credentials: given.credentials, Guarded: d.guarded,
+		URL: g.URL, Ref: g.Ref, HostKey: g.HostKey, Credentials: secret.NewBytes(given.credentials), Guarded: d.guarded,
 		Dir: filepath.Join(d.dir, Files), Have: have,
 	})
 	if err != nil || found.Hash == have {
@@ -192,7 +193,7 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*de
 		return nil, err
 	}
 	d.refused = found.Refused
-	d.job = api.GitJob{GitSpec: g.GitSpec, Commit: found.Hash, Keys: string(given.ageKeys)}
+	d.job = api.GitJob{GitSpec: g.GitSpec, Commit: found.Hash, Keys: secret.New(string(given.ageKeys))}
 	d.record = api.GitDeployment{Given: g.Given, Commit: found.Hash, Subject: found.Subject, State: api.GitDeploying, StartedAt: f.Control.Now().UTC()}
 	return d, nil
 }

@@ -19,6 +19,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/git"
+	"shoal/internal/secret"
 	"shoal/service/releaseapi"
 )
 
@@ -96,7 +97,7 @@ func resolve(ctx context.Context, c *control.Control, s *api.GitSpec, credential
 	defer end()
 	asking, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	found, err := c.Repositories.Fetch(asking, api.GitFetch{URL: s.URL, Ref: s.Ref, HostKey: s.HostKey, Credentials: credentials, Guarded: c.IsGuarded(s.Stack)})
+	found, err := c.Repositories.Fetch(asking, api.GitFetch{URL: s.URL, Ref: s.Ref, HostKey: s.HostKey, Credentials: secret.NewBytes(credentials), Guarded: c.IsGuarded(s.Stack)})
 	if err != nil {
 		return found, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("repository %s: %v", s.URL, err))
 	}

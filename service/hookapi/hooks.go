@@ -16,6 +16,7 @@ import (
 	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 )
 
 const maxHooks = 1000
@@ -28,7 +29,7 @@ func Create(ctx context.Context, c *control.Control, spec api.HookSpec) (api.Hoo
 	if err := c.MayOutliveLogin("create a hook", `Create it as a person, or with a token from "shoal token create"`); err != nil {
 		return api.HookSummary{}, err
 	}
-	h := api.Hook{Meta: api.Meta{ID: api.NewID()}, Secret: newSecret(), Requester: c.Requester()}
+	h := api.Hook{Meta: api.Meta{ID: api.NewID()}, Secret: secret.New(newSecret()), Requester: c.Requester()}
 	err := c.Update(ctx, func(tx *store.Tx) (err error) {
 		if h.HookSpec, err = resolve(c.Sees(&tx.View), spec); err != nil {
 			return err
@@ -45,7 +46,7 @@ func Create(ctx context.Context, c *control.Control, spec api.HookSpec) (api.Hoo
 		return tx.Put(api.Clone(&h))
 	})
 	made := summary(c, &h)
-	made.Secret = h.Secret
+	made.Secret = h.Secret.Reveal()
 	return made, err
 }
 
