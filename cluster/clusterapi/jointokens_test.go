@@ -15,6 +15,7 @@ import (
 	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 // tokenWorld is a cluster with a clock that tests set.
@@ -43,7 +44,7 @@ func (w *tokenWorld) token(role swarm.NodeRole, ttl time.Duration, labels map[st
 // join joins as a node of the last release does, which reports no features.
 func (w *tokenWorld) join(token string) (*api.Node, error) {
 	csr, _ := controltest.CertificateRequest(w.T)
-	got, err := clusterapi.Admit(w.T.Context(), w.Control, clusterapi.JoinRequest{Token: token, Request: csr, Addr: "10.255.0.2:2377"})
+	got, err := clusterapi.Admit(w.T.Context(), w.Control, clusterapi.JoinRequest{Token: secret.New(token), Request: csr, Addr: "10.255.0.2:2377"})
 	if err != nil {
 		return nil, err
 	}

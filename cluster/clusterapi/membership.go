@@ -14,11 +14,12 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/api"
 	"shoal/internal/control"
+	"shoal/internal/secret"
 )
 
 // JoinRequest is what a new node sends to join the cluster.
 type JoinRequest struct {
-	Token        string
+	Token        secret.Value
 	Request      []byte     // certificate signing request, PEM
 	Addr         string     // host:port of its TLS port, as other nodes reach it
 	DataPath     string     // address that tunnels to it end at
@@ -55,7 +56,7 @@ type NodeCredentials struct {
 
 // Admit adds a node to the cluster, in the role that its token is for.
 func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredentials, error) {
-	token, err := ca.ParseToken(a.Token)
+	token, err := ca.ParseToken(a.Token.Reveal())
 	if err != nil {
 		return nil, err
 	}

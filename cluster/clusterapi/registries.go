@@ -16,8 +16,9 @@ import (
 
 // Login is a registry with the cluster's credentials for it.
 type Login struct {
-	Host                              string
-	Username, Password, IdentityToken string
+	Host                    string
+	Username                string
+	Password, IdentityToken secret.Value
 }
 
 // RegistryInfo is the public part of a Login.
@@ -37,11 +38,11 @@ func SetRegistry(ctx context.Context, c *control.Control, l Login) error {
 	switch {
 	case !registryHost.MatchString(host):
 		return control.Invalid("invalid registry %q: must be a host, with a port if need be", l.Host)
-	case l.IdentityToken == "" && (l.Username == "" || l.Password == ""):
+	case l.IdentityToken.IsZero() && (l.Username == "" || l.Password.IsZero()):
 		return control.Invalid("credentials for %s: user name and password, or a token, must be given", host)
 	}
 	auth, err := registry.EncodeAuthConfig(registry.AuthConfig{
-		Username: l.Username, Password: l.Password, IdentityToken: l.IdentityToken, ServerAddress: host,
+		Username: l.Username, Password: l.Password.Reveal(), IdentityToken: l.IdentityToken.Reveal(), ServerAddress: host,
 	})
 	if err != nil {
 		return fmt.Errorf("encode credentials for %s: %w", host, err)

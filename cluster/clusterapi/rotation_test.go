@@ -126,7 +126,7 @@ func TestRotationKeepsEveryPairTogether(t *testing.T) {
 				rt.Fatal(err)
 			}
 			cl := c.View().Cluster()
-			adm, err := clusterapi.Admit(ctx, c, clusterapi.JoinRequest{Token: cl.JoinTokens.Manager, Request: csr, Addr: "10.0.0.2:2377"})
+			adm, err := clusterapi.Admit(ctx, c, clusterapi.JoinRequest{Token: secret.New(cl.JoinTokens.Manager), Request: csr, Addr: "10.0.0.2:2377"})
 			if err != nil {
 				rt.Fatalf("join: %v", err)
 			}
@@ -291,7 +291,7 @@ func TestRotationGoesOnUnderAnotherLeader(t *testing.T) {
 			t.Fatalf("%+v", after.JoinTokens)
 		}
 		csr, _ := controltest.CertificateRequest(t)
-		_, err := clusterapi.Admit(t.Context(), w.Control, clusterapi.JoinRequest{Token: before.JoinTokens.Worker, Request: csr})
+		_, err := clusterapi.Admit(t.Context(), w.Control, clusterapi.JoinRequest{Token: secret.New(before.JoinTokens.Worker), Request: csr})
 		controltest.WantError(t, err, errdefs.IsPermissionDenied, "not valid any more")
 	})
 }

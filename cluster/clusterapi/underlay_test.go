@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/clusterapi"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 func TestUnderlayOfANewCluster(t *testing.T) {
@@ -72,7 +73,7 @@ func (w underlayWorld) request(endpoints ...string) clusterapi.JoinRequest {
 	for _, e := range endpoints {
 		a.Endpoints = append(a.Endpoints, netip.MustParseAddrPort(e))
 	}
-	return clusterapi.JoinRequest{Token: w.View().Cluster().JoinTokens.Worker, Request: csr, Addr: "[2001:db8::1]:7000", DataPath: "2001:db8::1", Features: api.Features(), Underlay: a}
+	return clusterapi.JoinRequest{Token: secret.New(w.View().Cluster().JoinTokens.Worker), Request: csr, Addr: "[2001:db8::1]:7000", DataPath: "2001:db8::1", Features: api.Features(), Underlay: a}
 }
 
 func (w underlayWorld) admit(a clusterapi.JoinRequest) (*api.Node, *clusterapi.UnderlayAdmission) {
@@ -98,7 +99,7 @@ func TestJoinUnderlay(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsInvalidArgument, "upgrade it, and join again")
 
 	a := w.request("192.168.1.2:7000", "127.0.0.1:7000", "198.19.0.5:7000", "192.168.1.2:7000")
-	a.Token = w.View().Cluster().JoinTokens.Manager
+	a.Token = secret.New(w.View().Cluster().JoinTokens.Manager)
 	manager, _ := w.admit(a)
 	if manager.Addr != "198.19.0.1:7000" || manager.DataPath != "198.19.0.1" || manager.WireGuard.Key != a.Underlay.Key || len(manager.Underlay.Endpoints) != 1 {
 		t.Errorf("stored %+v", manager)

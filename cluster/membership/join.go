@@ -60,7 +60,7 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 		return err
 	}
 	a := clusterapi.JoinRequest{
-		Token: req.JoinToken, Request: csr, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr, Second: second,
+		Token: secret.New(req.JoinToken), Request: csr, Addr: id.AdvertiseAddr, DataPath: id.DataPathAddr, Second: second,
 		ListensOnOne: hostOf(id.ListenAddr) != "", LacksDataPath: holder(id.DataPathAddr, system) == "",
 		Availability: req.Availability, Description: desc, Features: api.Features(),
 	}

@@ -122,7 +122,7 @@ func (c *behindWorker) apply(addr string, features ...api.Feature) (*clusterapi.
 	c.must(err)
 	csr, _, err := ca.NewRequest()
 	c.must(err)
-	return apply(c.Context(), []string{addr}, token, clusterapi.JoinRequest{Token: text, Request: csr, Addr: "192.0.2.9:2377", Features: features})
+	return apply(c.Context(), []string{addr}, token, clusterapi.JoinRequest{Token: secret.New(text), Request: csr, Addr: "192.0.2.9:2377", Features: features})
 }
 
 func TestJoinThroughAWorker(t *testing.T) {

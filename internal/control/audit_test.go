@@ -19,6 +19,7 @@ import (
 	"shoal/internal/audit"
 	"shoal/internal/control"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/admission"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
@@ -90,7 +91,7 @@ func TestAudit(t *testing.T) {
 			return err
 		}, "ci: create secret db:"},
 		{func() error {
-			return clusterapi.SetRegistry(ctx, c, clusterapi.Login{Host: "r.example.com", Username: "u", Password: "geheim"})
+			return clusterapi.SetRegistry(ctx, c, clusterapi.Login{Host: "r.example.com", Username: "u", Password: secret.New("geheim")})
 		}, "ci: create registry r.example.com: host, username, auth"},
 		{func() error {
 			_, err := serviceapi.SetQuota(ctx, c, api.QuotaChange{Stack: "shop", NanoCPUs: new(int64(2e9)), Ports: []api.PortRange{{First: 8000, Last: 8099}}})

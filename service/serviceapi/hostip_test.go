@@ -9,6 +9,7 @@ import (
 	"shoal/cluster/clusterapi"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -79,7 +80,7 @@ func TestOlderManagerJoins(t *testing.T) {
 		s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 5432, PublishedPort: 5432}}}
 	}))
 	csr, _ := controltest.CertificateRequest(t)
-	join := clusterapi.JoinRequest{Token: w.View().Cluster().JoinTokens.Manager, Request: csr, Addr: "10.0.0.3:2377"}
+	join := clusterapi.JoinRequest{Token: secret.New(w.View().Cluster().JoinTokens.Manager), Request: csr, Addr: "10.0.0.3:2377"}
 	if _, err := clusterapi.Admit(t.Context(), w.Control, join); !strings.Contains(controltest.ErrorText(err), "service db has a label shoal.host-ip, which the shoal of this machine does not know") {
 		t.Errorf("an older manager joins: %v", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/clusterapi"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
@@ -135,7 +136,7 @@ func TestOlderManager(t *testing.T) {
 		controltest.WantError(t, clusterapi.UpdateNode(t.Context(), w.Control, n.ID, n.Version, spec), errdefs.IsFailedPrecondition, "volumes with a home, a feature which node n2 does not know")
 		csr, _ := controltest.CertificateRequest(t)
 		_, err := clusterapi.Admit(t.Context(), w.Control, clusterapi.JoinRequest{
-			Token: w.View().Cluster().JoinTokens.Manager, Request: csr, Addr: "10.255.0.9:2377", Features: n.Features,
+			Token: secret.New(w.View().Cluster().JoinTokens.Manager), Request: csr, Addr: "10.255.0.9:2377", Features: n.Features,
 		})
 		controltest.WantError(t, err, errdefs.IsFailedPrecondition, "volumes with a home, a feature which the shoal of this machine does not know")
 		w.follow()
