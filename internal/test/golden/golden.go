@@ -16,6 +16,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -36,7 +37,8 @@ const (
 
 // Check compares the encodings of types with the recorded ones. A pointer
 // stands for its type, and every field is filled; any other value, such as a
-// table of constants, is encoded as it is.
+// table of constants, is encoded as it is. It also fails for a field that
+// looks like a secret and has no type of package secret.
 func Check(t *testing.T, types map[string]any) {
 	t.Helper()
 	recorded, err := read()
@@ -49,7 +51,11 @@ func Check(t *testing.T, types map[string]any) {
 		}
 	}
 	changed := false
+	seen := map[reflect.Type]bool{}
 	for _, name := range slices.Sorted(maps.Keys(types)) {
+		for _, field := range printableSecrets(reflect.TypeOf(types[name]), seen) {
+			t.Errorf("%s: %s %s", name, field, whenPrinted)
+		}
 		v := newValue(types[name])
 		now, err := json.Marshal(v.filled)
 		if err != nil {
