@@ -343,7 +343,7 @@ func (b *budget) envFile(key envFileKey) extent {
 	if b.disk.isStream(key.path) {
 		return extent{} // its content must be left for the service
 	}
-	data, _ := b.disk.readText(key.path)
+	data, _, _ := b.disk.readText(key.path)
 	values := map[string]string{}
 	if key.interpreted {
 		_ = expandVariables(key.path, data, b.env, values) // reported if the service is deployed

@@ -61,7 +61,7 @@ func TestVisibleHasNoCredentials(t *testing.T) {
 		if secrets := slices.Collect(v.Secrets.All()); len(secrets) != 1 || secrets[0].Spec.Name != "password" {
 			t.Errorf("%s sees %d secrets, want only the stack's own", who, len(secrets))
 		}
-		if chunks := slices.Collect(v.Chunks.All()); len(chunks) != 1 || string(chunks[0].Data) != "settings" {
+		if chunks := slices.Collect(v.Chunks.All()); len(chunks) != 1 || string(chunks[0].Data.Reveal()) != "settings" {
 			t.Errorf("%s sees %d chunks, want only the config's", who, len(chunks))
 		}
 	}

@@ -18,12 +18,13 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/internal/api"
+	"shoal/internal/secret"
 )
 
 func TestHookCallTooLarge(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
-	hook := &api.Hook{Meta: api.Meta{ID: "id"}, HookSpec: api.HookSpec{Name: "shop", Stack: "shop"}, Secret: "right"}
+	hook := &api.Hook{Meta: api.Meta{ID: "id"}, HookSpec: api.HookSpec{Name: "shop", Stack: "shop"}, Secret: secret.New("right")}
 	if err := h.node.Control().Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(hook) }); err != nil {
 		t.Fatal(err)
 	}

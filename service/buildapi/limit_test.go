@@ -7,6 +7,7 @@ import (
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/control/controltest"
+	"shoal/internal/secret"
 )
 
 func TestLimitOf(t *testing.T) {
@@ -29,7 +30,7 @@ func TestLimitOf(t *testing.T) {
 			&api.BuildLimit{Outbound: published, Stacks: []string{"blog", "shop"}},
 		},
 	} {
-		r := &api.BuildRequest{BuildSubject: api.BuildSubject{Stack: tt.stack}, Logins: map[string]string{"localhost:5000": "", "localhost:5001": ""}}
+		r := &api.BuildRequest{BuildSubject: api.BuildSubject{Stack: tt.stack}, Logins: map[string]secret.Value{"localhost:5000": {}, "localhost:5001": {}}}
 		if got := limitOf(tt.by, w.View(), r, "node1"); !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
 		}

@@ -23,7 +23,7 @@ type signer struct {
 // signerOf uses the key of the cluster's CA, which all managers have and no caller can read. After a rotation of the CA,
 // each service is built once more.
 func signerOf(v *store.View, subject api.BuildSubject) signer {
-	return signer{key: v.Cluster().RootCA.Key, subject: subject}
+	return signer{key: v.Cluster().RootCA.Key.Reveal(), subject: subject}
 }
 
 // receipt confirms that a node built an image from some inputs. Without inputs, it has no signature.

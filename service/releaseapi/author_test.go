@@ -25,7 +25,9 @@ func mounting(volume string) func(*swarm.ServiceSpec) {
 	}
 }
 
-func isLimited(s *api.Service) bool { return !s.Scope().Owns("shop_b") && s.Requester.HasGuardedImages() }
+func isLimited(s *api.Service) bool {
+	return !s.Scope().Owns("shop_b") && s.Requester.HasGuardedImages()
+}
 
 func TestRollbackKeepsLimitsOfAuthor(t *testing.T) {
 	stackRollback := func(w *world, by *control.Control) error {

@@ -95,9 +95,9 @@ func (r *Relay) download(from *http.Request, u *url.URL) (*http.Response, error)
 	copyHeaders(request.Header, from.Header, "Accept", "Accept-Encoding", "If-None-Match", "User-Agent")
 	// BuildKit gives these secrets a meaning by the host of the URL, which it no longer sees.
 	if header, ok := r.request.Secrets["HTTP_AUTH_HEADER_"+u.Hostname()]; ok {
-		request.Header.Set("Authorization", string(header))
+		request.Header.Set("Authorization", string(header.Reveal()))
 	} else if token, ok := r.request.Secrets["HTTP_AUTH_TOKEN_"+u.Hostname()]; ok {
-		request.Header.Set("Authorization", "Bearer "+string(token))
+		request.Header.Set("Authorization", "Bearer "+string(token.Reveal()))
 	}
 	answer, err := (&http.Client{Transport: r.transport}).Do(request)
 	if failed, ok := errors.AsType[*url.Error](err); ok {

@@ -11,6 +11,7 @@ import (
 
 	"shoal/internal/api"
 	"shoal/internal/outbound"
+	"shoal/internal/secret"
 )
 
 func TestRelay(t *testing.T) {
@@ -33,7 +34,7 @@ func TestRelay(t *testing.T) {
 
 	// fetch acts as the engine.
 	fetch := func(address string) (relayed, body string, readErr, failure error) {
-		relay := server.NewRelay(&api.BuildRequest{Secrets: map[string][]byte{"HTTP_AUTH_TOKEN_127.0.0.1": []byte("key")}}, limit)
+		relay := server.NewRelay(&api.BuildRequest{Secrets: secret.MapValues(map[string][]byte{"HTTP_AUTH_TOKEN_127.0.0.1": []byte("key")}, secret.NewBytes)}, limit)
 		relayed, err := relay.Add(address)
 		if err != nil {
 			t.Fatal(err)

@@ -98,7 +98,7 @@ func (n *buildNode) pull(ctx context.Context, name, platform string) (string, er
 	auth := n.request.Logins[api.ImageHost(name)]
 	ref := name
 	if !pinned(name) {
-		found, err := n.client.DistributionInspect(ctx, name, auth)
+		found, err := n.client.DistributionInspect(ctx, name, auth.Reveal())
 		if err != nil {
 			return "", n.explain(name, err)
 		}
@@ -109,7 +109,7 @@ func (n *buildNode) pull(ctx context.Context, name, platform string) (string, er
 	}
 	fmt.Fprintln(n.progress, "Pulling base image", ref)
 	err := n.executor.recordNew(ctx, n.client, ref, ref, func() error {
-		return fetch(ctx, n.client, ref, image.PullOptions{RegistryAuth: auth, Platform: platform}, 0)
+		return fetch(ctx, n.client, ref, image.PullOptions{RegistryAuth: auth.Reveal(), Platform: platform}, 0)
 	})
 	if err != nil {
 		return "", n.explain(name, err)
