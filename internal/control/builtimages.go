@@ -61,10 +61,7 @@ func (c *Control) imagePrivileges(v *store.View, stack, image string) []api.Priv
 
 // ownsRepository reports whether the caller needs no privilege to use the images of a repository in a stack.
 func (c *Control) ownsRepository(v *store.View, stack, repository string) bool {
-	if api.BuiltFor(repository, stack) {
-		return true
-	}
-	if p, ok := v.StackPreviews.One(store.ByName, stack); ok && api.BuiltFor(repository, p.Of) {
+	if slices.ContainsFunc(v.Stack(stack).Names(), func(name string) bool { return api.BuiltFor(repository, name) }) {
 		return true
 	}
 	mayUpdate := func(owner string) bool {

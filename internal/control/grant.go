@@ -61,13 +61,16 @@ func notExpired(t *api.Token, now time.Time) error {
 	if t.Expires.IsZero() || now.Before(t.Expires) {
 		return nil
 	}
+	if t.Certificate {
+		return Unauthenticated("certificate %s expired on %s: an administrator can make another with \"shoal client-cert\"", t.Name, t.Expires.Format(time.RFC3339))
+	}
 	return Unauthenticated("token %s expired on %s: an administrator can make another with \"shoal token rotate %[1]s\"", t.Name, t.Expires.Format(time.RFC3339))
 }
 
 func grantOfRole(v *store.View, t *api.Token) (*access.Grant, error) {
 	r := FindRole(v, t.Role)
 	if r == nil {
-		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("role %s of token %s does not exist any more", t.Role, t.Name))
+		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("role %s of %s %s does not exist any more", t.Role, credentialKind(t), t.Name))
 	}
 	who := fmt.Sprintf("%s %s (role %s", credentialKind(t), t.Name, t.Role)
 	if len(t.Stacks) > 0 {
