@@ -21,6 +21,7 @@ const (
 var connectingFiles = map[string]string{
 	"cli/command/autostart.go":           clientOnly,
 	"cli/command/client.go":              clientOnly,
+	"cli/command/clienttls.go":           clientOnly,
 	"cli/console/page.go":                clusterAddress,
 	"cli/dialstdio.go":                   clientOnly,
 	"cli/login/pin.go":                   clientOnly,

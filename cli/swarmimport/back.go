@@ -68,7 +68,10 @@ func (s *importer) rejoin(ctx context.Context, old *oldSwarm, conn *client.Clien
 		}
 	}
 	fmt.Fprintf(s.Out, "%s joins the old cluster\n", j.Node.Name)
-	err := old.SwarmJoin(ctx, swarm.JoinRequest{ListenAddr: command.DefaultListenAddr, AdvertiseAddr: j.Node.Addr, RemoteAddrs: []string{manager}, JoinToken: j.Token.Reveal()})
+	err := old.SwarmJoin(ctx, swarm.JoinRequest{
+		ListenAddr: command.DefaultListenAddr, AdvertiseAddr: j.Node.Addr,
+		RemoteAddrs: []string{manager}, JoinToken: j.Token.Reveal(),
+	})
 	if err != nil {
 		return err
 	}

@@ -72,7 +72,10 @@ func (s *importer) enter(ctx context.Context, conn *client.Client, j *journal) e
 			return err
 		}
 		fmt.Fprintf(s.Out, "%s joins the new cluster\n", j.Node.Name)
-		return conn.SwarmJoin(ctx, swarm.JoinRequest{ListenAddr: command.DefaultListenAddr, AdvertiseAddr: j.Node.Addr, RemoteAddrs: []string{j.Join}, JoinToken: j.JoinToken.Reveal()})
+		return conn.SwarmJoin(ctx, swarm.JoinRequest{
+			ListenAddr: command.DefaultListenAddr, AdvertiseAddr: j.Node.Addr,
+			RemoteAddrs: []string{j.Join}, JoinToken: j.JoinToken.Reveal(),
+		})
 	}
 	fmt.Fprintf(s.Out, "%s begins the new cluster\n", j.Node.Name)
 	request := j.Objects.Cluster

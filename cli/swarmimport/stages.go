@@ -139,7 +139,10 @@ func (s *importer) prepareMove(ctx context.Context, in command.Input, old *oldSw
 			before = n.Description.Hostname
 		}
 	}
-	j := &journal{Swarm: plan.Swarm, Node: plan.Nodes[i], Objects: plan.Objects, Token: secret.New(state.Cluster.JoinTokens.Manager), Next: slices.Delete(slices.Clone(plan.Nodes), i, i+1)}
+	j := &journal{
+		Swarm: plan.Swarm, Node: plan.Nodes[i], Objects: plan.Objects,
+		Token: secret.New(state.Cluster.JoinTokens.Manager), Next: slices.Delete(slices.Clone(plan.Nodes), i, i+1),
+	}
 	_, j.Nodes = remaining(state.Nodes, "")
 	for _, m := range state.Self.RemoteManagers {
 		if m.NodeID != state.Self.NodeID {

@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"shoal/internal/secret/redact"
 )
 
 // Status is the mark that a repository's server shows beside a commit.
@@ -77,9 +79,9 @@ func SetStatus(ctx context.Context, address, token string, guarded bool, s Statu
 		case code/100 == 2:
 			return nil
 		case code == http.StatusUnauthorized || code == http.StatusForbidden:
-			why = fmt.Errorf("the token may not set statuses of commits (%s)", answer.Status)
+			why = fmt.Errorf("the token may not set statuses of commits (%s)", redact.HTTPStatus(code))
 		case code == http.StatusBadRequest || code == http.StatusTooManyRequests || code/100 == 5:
-			return errors.New("the server answers " + answer.Status)
+			return errors.New("the server answers " + redact.HTTPStatus(code))
 		}
 	}
 	return why

@@ -27,9 +27,9 @@ func usableStacks(c *control.Control, v *store.View, stack string) []string {
 	if c.Grant().Scope(stack) == nil {
 		return nil
 	}
-	stacks := map[string]bool{stack: true}
-	if preview, ok := v.StackPreviews.One(store.ByName, stack); ok {
-		stacks[preview.Of] = true
+	stacks := map[string]bool{}
+	for _, name := range v.Stack(stack).Names() {
+		stacks[name] = true
 	}
 	for s := range v.Services.All() {
 		if other := s.Spec.Labels[api.StackLabel]; other != "" && c.Grant().May(access.Update, access.Services, other) {

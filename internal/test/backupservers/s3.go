@@ -46,7 +46,10 @@ func S3(t testing.TB, address string) target.Config {
 		server.Start()
 		t.Cleanup(server.Close)
 	}
-	return target.Config{URL: "s3://" + bucket + "/shoal", S3Endpoint: "http://" + listener.Addr().String(), S3AccessKey: accessKey, S3SecretKey: secret.New(secretKey)}
+	return target.Config{
+		URL: "s3://" + bucket + "/shoal", S3Endpoint: "http://" + listener.Addr().String(),
+		S3AccessKey: accessKey, S3SecretKey: secret.New(secretKey),
+	}
 }
 
 // signed refuses requests whose signature does not match the request as it arrived.
