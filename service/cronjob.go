@@ -71,6 +71,9 @@ func modeOf(s *api.Service) swarm.ServiceMode {
 	return swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: &n, TotalCompletions: &n}}
 }
 
+// CronjobCapabilitiesLabel is the add-on's label that gives tasks capabilities.
+const CronjobCapabilitiesLabel = cronjobPrefix + "capabilities"
+
 // WithCronjobCapabilities returns a service's spec as its tasks get it: with the
 // capabilities of the add-on's label.
 func WithCronjobCapabilities(s swarm.ServiceSpec) swarm.ServiceSpec {
@@ -94,7 +97,7 @@ func WithoutCronjobCapabilities(s swarm.ServiceSpec) swarm.ServiceSpec {
 }
 
 func cronjobCapabilities(labels map[string]string) []string {
-	list := labels[cronjobPrefix+"capabilities"]
+	list := labels[CronjobCapabilitiesLabel]
 	if c, err := readCronjob(labels); err != nil || c == nil || list == "" {
 		return nil
 	}

@@ -37,7 +37,7 @@ func (c *Control) GuardsImages(v *store.View, old *api.Service, spec *swarm.Serv
 	if !old.Requester.HasGuardedImages() {
 		return false
 	}
-	choosesImages := !slices.Equal(api.ImagesOf(&old.Spec), api.ImagesOf(spec)) || specs.Same(&old.Spec, spec) || c.isRequester(old.Requester)
+	choosesImages := !slices.Equal(api.ImagesOf(&old.Spec), api.ImagesOf(spec)) || specs.Same(&old.Spec, spec)
 	return isGuarded || !choosesImages
 }
 
@@ -46,10 +46,6 @@ func AddsRegistry(old, next *swarm.ServiceSpec) bool {
 	return slices.ContainsFunc(api.ImagesOf(next), func(image string) bool {
 		return !slices.ContainsFunc(api.ImagesOf(old), func(known string) bool { return api.ImageHost(known) == api.ImageHost(image) })
 	})
-}
-
-func (c *Control) isRequester(r *api.Requester) bool {
-	return r.Means == string(c.caller.Means) && r.Issuer == c.caller.Issuer && r.ID == c.caller.ID && r.Name == c.caller.Name
 }
 
 // SetImageGuard stores the result of GuardsImages with a service's requester. An automatic image update chooses no

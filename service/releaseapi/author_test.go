@@ -98,3 +98,30 @@ func TestPromotionKeepsLimitsOfAuthor(t *testing.T) {
 		t.Errorf("mounts %v, with requester %+v", s.Spec.TaskTemplate.ContainerSpec.Mounts, s.Requester)
 	}
 }
+
+func TestRollbackToRevisionTakesLaterPrivilegesAway(t *testing.T) {
+	w := newWorld(t)
+	cl := api.Clone(w.View().Cluster())
+	cl.Spec.Labels = map[string]string{api.SettingPrefix + "allow-privileged": "true"}
+	w.Put(cl)
+	w.Upgraded("node1", true)
+	id := controltest.MustCreate(t, w.LimitedTo("shop"), controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image("theirs")))
+	first := w.named("web").Revision
+	w.set("web", controltest.Image("ours"), label(api.PrivilegedLabel, "true"))
+	w.must(w.RollBackTo(id, "1"))
+	if s := w.named("web"); s.Settings().Privileged || s.Revision != first {
+		t.Errorf("image %s has the labels %v", w.image(), s.Spec.Labels)
+	}
+}
+
+func TestLaterChangesKeepGuardOfAuthor(t *testing.T) {
+	w := newWorld(t)
+	admin := w.WithToken(api.TokenRequest{Role: access.Admin})
+	id := controltest.MustCreate(t, w.LimitedTo("shop"), controltest.Spec("shop_web", controltest.InStack("shop"), mounting("shop_b_data")))
+	for _, value := range []string{"first", "second"} {
+		w.must(w.ChangeAs(admin, id, label("note", value)))
+		if s := w.named("web"); !isLimited(s) {
+			t.Errorf("after the %s change: requester %+v", value, s.Requester)
+		}
+	}
+}

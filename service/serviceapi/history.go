@@ -3,6 +3,7 @@ package serviceapi
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -86,5 +87,23 @@ func specOf(r *api.Revision, present *swarm.ServiceSpec) swarm.ServiceSpec {
 	s := specs.Copy(*present)
 	s.TaskTemplate, s.EndpointSpec = r.Spec.TaskTemplate, r.Spec.EndpointSpec
 	s.Labels = withHostIPs(api.SetRevisionName(s.Labels, revisionName(r)), r)
+	s.Labels = withPrivilegesOf(s.Labels, r)
 	return service.WithoutCronjobCapabilities(s)
+}
+
+// withPrivilegesOf returns labels that give tasks the privileges of a revision. Its image may be from a caller who is not
+// allowed the privileges that the service has got since.
+func withPrivilegesOf(labels map[string]string, r *api.Revision) map[string]string {
+	out := map[string]string{}
+	maps.Copy(out, labels)
+	for _, label := range []string{api.PrivilegedLabel, api.DevicesLabel, api.GPUsLabel, service.CronjobCapabilitiesLabel} {
+		delete(out, label)
+		if value, ok := r.Spec.Labels[label]; ok {
+			out[label] = value
+		}
+	}
+	if len(out) == 0 && labels == nil {
+		return nil
+	}
+	return out
 }
