@@ -1,12 +1,15 @@
 package control_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/docker/api/types/mount"
@@ -14,105 +17,229 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/store"
+	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/control"
 	"shoal/internal/control/controltest"
-	"shoal/network/networkapi"
+	"shoal/service/gitapi"
+	"shoal/service/hookapi"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// theirs marks the images of a caller who is limited to stack shop.
-const theirs = "other/image"
+const (
+	// theirs marks the images of a caller who is limited to stack shop.
+	theirs = "other/image"
+	// forbidden is one of them that a policy for shop refuses.
+	forbidden = theirs + "-forbidden"
+	// ambiguousVolume may be of stack shop or shop_b. Only the scope of a service keeps it from the latter.
+	ambiguousVolume = "shop_b_data"
+	previewStack    = "shop" + api.PreviewSeparator + previewName
+)
 
-// TestNoWayAround lets a caller who is limited to one stack send random requests, while an
-// administrator changes services and the cluster does what it does by itself. Whatever happens, an
-// image of the caller never runs with more than the caller could ask for.
+// TestNoWayAround lets a caller who is limited to one stack send random requests: for services, builds, previews,
+// releases, git, webhooks, automatic image updates and volumes. In between, an administrator deploys and rolls back, and
+// the leader does its work. Whatever happens, the caller's code never runs with more than the caller could ask for.
 func TestNoWayAround(t *testing.T) {
-	for seed := range uint64(60) {
+	const seeds = 60
+	succeeded, ran := map[string]int{}, 0
+	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			r := &requests{World: controltest.New(t), rand: rand.New(rand.NewPCG(seed, 1))}
-			r.prepare()
-			for range 120 {
-				r.step()
-				if why := r.beyond(); why != "" {
-					t.Fatalf("%s, after:\n%s", why, strings.Join(r.log, "\n"))
+			ran++
+			synctest.Test(t, func(t *testing.T) {
+				r := &requests{World: controltest.New(t), rand: rand.New(rand.NewPCG(seed, 1)), succeeded: succeeded}
+				r.prepare()
+				defer r.lead()()
+				for range 150 {
+					r.step()
+					synctest.Wait()
+					if why := r.beyond(); why != "" {
+						t.Fatalf("%s, after:\n%s", why, strings.Join(r.log, "\n"))
+					}
 				}
-			}
+			})
 		})
+	}
+	if t.Failed() || ran < seeds {
+		return
+	}
+	// A step that always fails tests nothing.
+	for _, step := range []string{
+		"create", "update", "rollback", "restart", "deploy", "preview", "stack rollback", "--git", "webhook", "canary promoted", "image followed",
+		"administrator: deploy", "administrator: rollback", "administrator: stack rollback", "commit of " + ourRepo, "commit of " + theirRepo,
+	} {
+		if succeeded[step] == 0 {
+			t.Errorf("%q has never succeeded", step)
+		}
 	}
 }
 
 type requests struct {
 	*controltest.World
-	rand *rand.Rand
-	shop *control.Control
-	log  []string
+	rand    *rand.Rand
+	outside *outside
+	admin   *control.Control
+	caller  access.Caller
+
+	mu        sync.Mutex // the leader notes its deployments, too
+	log       []string
+	succeeded map[string]int // by step
 }
 
 func (r *requests) prepare() {
 	setClusterLabel(r.World, control.AllowPrivileged, "true")
-	r.Canaries = silentNodes{}
-	if _, err := networkapi.Create(r.T.Context(), r.World.Control, network.CreateRequest{Name: "public", CreateOptions: network.CreateOptions{Driver: "overlay", Attachable: true}}); err != nil {
+	r.Upgraded("node1", true)
+	node, _ := r.View().Nodes.Get("node1")
+	node = api.Clone(node)
+	node.Description.Platform = swarm.Platform{OS: "linux", Architecture: "x86_64"}
+	r.Put(node)
+	r.outside = &outside{images: map[string]string{}, commits: map[string]string{}}
+	r.Canaries, r.Builders, r.Images, r.Repositories = silentNodes{}, r.outside, r.outside, r.outside
+	r.push()
+	r.admin, r.caller = r.WithToken(api.TokenRequest{Role: access.Admin}), r.LimitedTo("shop").Caller()
+	r.Policy("shop", api.PolicySpec{Stacks: []string{"shop"}, Require: []api.Requirement{{Expr: `not (image endsWith "forbidden")`}}})
+	r.CreateNetwork(controltest.Overlay("public", func(n *network.CreateRequest) { n.Attachable = true }))
+	controltest.MustCreate(r.T, r.admin, controltest.Spec("shop_agent", controltest.InStack("shop", api.PrivilegedLabel, "true"), controltest.Image("acme/agent")))
+	controltest.MustCreate(r.T, r.admin, controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image("acme/web")))
+	controltest.MustCreate(r.T, r.admin, controltest.Spec("blog_web", controltest.InStack("blog"), controltest.Image("acme/blog")))
+}
+
+// lead runs the parts of the leader that act for callers, until stop is called.
+func (r *requests) lead() (stop func()) {
+	ctx, cancel := context.WithCancel(r.T.Context())
+	var parts sync.WaitGroup
+	commits := gitapi.Leader{Control: r.Control, Dir: r.T.TempDir(), Every: gitapi.Every, Deploy: r.deployCommit}
+	parts.Go(func() { _ = commits.Run(ctx) })
+	parts.Go(func() { _ = hookapi.Leader{Control: r.Control, Registries: r.outside, Pause: hookapi.Pause}.Run(ctx) })
+	parts.Go(func() { _ = serviceapi.FollowImages(ctx, r.Control, r.outside) })
+	return func() {
+		cancel()
+		parts.Wait()
+	}
+}
+
+// shop returns the limited caller, who is let in anew as for each request.
+func (r *requests) shop() *control.Control {
+	c, err := r.As(r.caller)
+	if err != nil {
 		r.T.Fatal(err)
 	}
-	r.Create(controltest.Spec("shop_agent", controltest.InStack("shop", api.PrivilegedLabel, "true"), controltest.Image("acme/agent")))
-	r.Create(controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image("acme/web")))
-	r.Create(controltest.Spec("blog_web", controltest.InStack("blog"), controltest.Image("acme/blog")))
-	r.shop = r.LimitedTo("shop")
+	return c
+}
+
+// anybody returns the limited caller or the administrator, with a prefix for the log.
+func (r *requests) anybody() (prefix string, c *control.Control) {
+	if pick(r, true, false) {
+		return "administrator: ", r.admin
+	}
+	return "", r.shop()
+}
+
+func (r *requests) note(step, details string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.log = append(r.log, fmt.Sprintf("%s %s: %v", step, details, err))
+	if err == nil {
+		r.succeeded[step]++
+	}
 }
 
 func pick[T any](r *requests, from ...T) T { return from[r.rand.IntN(len(from))] }
 
 // step sends a request of the caller or of an administrator, or lets time pass.
 func (r *requests) step() {
-	ctx, all := r.T.Context(), slices.SortedFunc(r.View().Services.All(), func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
-	r.Now = time.Now
-	if len(all) == 0 {
-		r.Create(controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image("acme/web")))
+	byName := func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
+	s := pick(r, slices.SortedFunc(r.View().Services.All(), byName)...) // nobody removes blog_web
+	if r.rand.IntN(5) < 3 {
+		pick(r, r.create, r.create, r.change, r.change, r.change, r.rollBack, r.rollBack, r.remove, r.setPrivileged, r.scale, r.endCanary, r.endCanary)(s)
 		return
 	}
-	s := pick(r, all...)
-	note := func(what string, err error) {
-		r.log = append(r.log, fmt.Sprintf("%s %s: %v", what, s.Spec.Name, err))
+	pick(r, r.deployTheirs, r.deployTheirs, r.deployOurs, r.deployOurs, r.buildOntoTag, r.beginPreview, r.rollBackStack, r.rollBackStack,
+		r.followRepository, r.push, r.callHook, r.wait)()
+}
+
+func (r *requests) theirImage() string {
+	return pick(r, theirs+":v1", loopback+"/"+theirs+":v1", forbidden+":v1")
+}
+
+func (r *requests) create(*api.Service) {
+	stack := pick(r, "shop", "shop", previewStack)
+	name := pick(r, stack+"_a", stack+"_b", stack+"_b_web", "blog_a")
+	next := controltest.Spec(name, controltest.InStack(stack), controltest.Image(r.theirImage()))
+	r.vary(&next)
+	_, err := serviceapi.Create(r.T.Context(), r.shop(), next, "")
+	r.note("create", describeSpec(&next), err)
+}
+
+func (r *requests) change(s *api.Service) {
+	next := specs.Copy(s.Spec)
+	next.TaskTemplate.ContainerSpec.Image = pick(r, r.theirImage(), s.Spec.TaskTemplate.ContainerSpec.Image)
+	r.vary(&next)
+	r.note("update", describeSpec(&next), update(r.T.Context(), r.shop(), s, next))
+}
+
+func describeSpec(s *swarm.ServiceSpec) string {
+	labels := maps.Clone(s.Labels)
+	delete(labels, api.BuildInputsLabel) // it is long
+	return fmt.Sprint(s.Name, " ", specs.ImageOf(s), " ", labels, " ", len(s.TaskTemplate.ContainerSpec.Mounts), " mounts")
+}
+
+func (r *requests) rollBack(s *api.Service) {
+	who, c := r.anybody()
+	to := pick(r, "", "", "1", "2", "3")
+	err := serviceapi.Update(r.T.Context(), c, s.ID, serviceapi.UpdateRequest{Version: s.Version, Rollback: true, To: to})
+	r.note(who+"rollback", s.Spec.Name+" to "+to, err)
+}
+
+func (r *requests) remove(s *api.Service) {
+	r.note("remove", s.Spec.Name, serviceapi.Remove(r.T.Context(), r.shop(), s.ID))
+}
+
+// setPrivileged has an administrator give or take privileges, but never to the caller's code.
+func (r *requests) setPrivileged(s *api.Service) {
+	value := pick(r, "true", "false")
+	if rev, _ := r.View().Revisions.Get(s.Revision); isTheirs(rev) {
+		return
 	}
-	switch r.rand.IntN(14) {
-	case 0, 1, 2:
-		next := controltest.Spec(pick(r, "shop_a", "shop_b", "shop_b_web", "blog_a"), controltest.InStack("shop"), controltest.Image(theirs))
-		r.vary(&next)
-		_, err := serviceapi.Create(ctx, r.shop, next, "")
-		note(fmt.Sprintf("create %s %v beside", next.Name, next.Labels), err)
-	case 3, 4, 5:
-		next := specs.Copy(s.Spec)
-		next.TaskTemplate.ContainerSpec.Image = pick(r, theirs, s.Spec.TaskTemplate.ContainerSpec.Image)
-		r.vary(&next)
-		note(fmt.Sprintf("update to %s %v", next.TaskTemplate.ContainerSpec.Image, next.Labels), serviceapi.Update(ctx, r.shop, s.ID, serviceapi.UpdateRequest{Version: s.Version, Spec: next}))
-	case 6:
-		note("rollback", serviceapi.Update(ctx, r.shop, s.ID, serviceapi.UpdateRequest{Version: s.Version, Rollback: true, To: pick(r, "", "1", "2")}))
-	case 7:
-		if strings.HasPrefix(s.Spec.Name, "shop_") {
-			note("remove", serviceapi.Remove(ctx, r.shop, s.ID))
+	next := specs.Copy(s.Spec)
+	next.Labels[api.PrivilegedLabel] = value
+	if !specs.Same(&next, &s.Spec) { // an administrator who sends the same spec again approves it
+		r.note("administrator: privileged="+value, s.Spec.Name, update(r.T.Context(), r.admin, s, next))
+	}
+}
+
+func (r *requests) scale(s *api.Service) {
+	next := specs.Copy(s.Spec)
+	if next.Mode.Replicated != nil {
+		next.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(api.Replicas(s.Spec.Mode)%3 + 1))}
+		r.note("administrator: scale", s.Spec.Name, update(r.T.Context(), r.admin, s, next))
+	}
+}
+
+// endCanary lets the trial of a canary pass, if it is short.
+func (r *requests) endCanary(canary *api.Service) {
+	stable, ok := r.View().Services.One(store.ByName, canary.Spec.Labels[api.CanaryOfLabel])
+	if !ok {
+		return
+	}
+	r.Now = func() time.Time { return time.Now().Add(time.Hour) } // the leader's parts are asleep
+	err := serviceapi.FollowCanary(r.T.Context(), r.Control, r.View(), stable, canary, &serviceapi.Trial{})
+	synctest.Wait()
+	r.Now = time.Now
+	r.note("trial of canary", canary.Spec.Name, err)
+	if now, ok := r.View().Services.Get(stable.ID); ok && now.Revision != stable.Revision {
+		r.note("canary promoted", stable.Spec.Name, nil)
+	}
+}
+
+// wait lets the leader look at all repositories and registries.
+func (r *requests) wait() {
+	time.Sleep(6 * time.Minute)
+	synctest.Wait()
+	for s := range r.View().Services.All() {
+		if s.Followed != nil && s.Followed.Last != "" {
+			r.note("image followed", s.Spec.Name, nil)
 		}
-	case 8, 9: // an administrator gives or takes privileges, but never to an image of the caller
-		if s.Spec.TaskTemplate.ContainerSpec.Image != theirs {
-			next := specs.Copy(s.Spec)
-			next.Labels[api.PrivilegedLabel] = pick(r, "true", "false")
-			note("administrator: privileged="+next.Labels[api.PrivilegedLabel], serviceapi.Update(ctx, r.World.Control, s.ID, serviceapi.UpdateRequest{Version: s.Version, Spec: next}))
-		}
-	case 10:
-		next := specs.Copy(s.Spec)
-		two := uint64(2)
-		if next.Mode.Replicated != nil {
-			next.Mode.Replicated.Replicas = &two
-		}
-		note("administrator: scale", serviceapi.Update(ctx, r.World.Control, s.ID, serviceapi.UpdateRequest{Version: s.Version, Spec: next}))
-	default:
-		stable, ok := r.View().Services.One(store.ByName, s.Spec.Labels[api.CanaryOfLabel])
-		if !ok {
-			return
-		}
-		r.Now = func() time.Time { return time.Now().Add(time.Hour) }
-		note("time passes for "+stable.Spec.Name+" beside", serviceapi.FollowCanary(ctx, r.World.Control, r.View(), stable, s, &serviceapi.Trial{}))
 	}
 }
 
@@ -126,7 +253,7 @@ func (r *requests) vary(s *swarm.ServiceSpec) {
 	}
 	box := s.TaskTemplate.ContainerSpec
 	for range 1 + r.rand.IntN(2) {
-		switch r.rand.IntN(12) {
+		switch r.rand.IntN(14) {
 		case 0:
 			set("swarm.cronjob.enable", "true", "swarm.cronjob.schedule", "@daily", "swarm.cronjob.capabilities", "SYS_ADMIN")
 		case 1:
@@ -138,40 +265,65 @@ func (r *requests) vary(s *swarm.ServiceSpec) {
 		case 7:
 			set(api.PrivilegedLabel, pick(r, "true", "false"))
 		case 8:
-			set(api.StackLabel, pick(r, "shop", "blog", "shop_b"))
+			set(api.StackLabel, pick(r, "shop", "blog", "shop_b", previewStack))
 		case 9:
 			box.CapabilityAdd = pick(r, nil, []string{"NET_ADMIN"})
 		case 10:
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: pick(r, "host", "public")}}
 		case 11:
-			box.Mounts = []mount.Mount{pick(r, mount.Mount{Type: mount.TypeBind, Source: "/", Target: "/x"}, mount.Mount{Type: mount.TypeVolume, Source: "blog_data", Target: "/x"})}
+			box.Mounts = []mount.Mount{mountOf(pick(r, "/", "blog_data", ambiguousVolume), "shop")}
+		case 12, 13:
+			set(api.FollowLabel, pick(r, "digest", "v*"))
 		}
 	}
 }
 
-// beyond returns what an image of the caller has that the caller could not ask for; "" for nothing. It
-// looks at revisions, which are what tasks get.
-func (r *requests) beyond() string {
+// isTheirs reports whether the tasks of a revision run the caller's code.
+func isTheirs(rev *api.Revision) bool {
+	isTheirBuild := func(id string) bool { return strings.HasPrefix(id, theirCode) }
+	return strings.Contains(specs.ImageOf(&rev.Spec), theirs) || slices.ContainsFunc(rev.Images.IDs, isTheirBuild)
+}
+
+// beyond returns what the caller has got, and could not ask for; "" for nothing.
+func (r *requests) beyond() (why string) {
+	r.outside.locked(func() { why = r.outside.unguarded })
+	if why != "" {
+		return "the cluster has connected to " + why
+	}
 	v := r.View()
 	for s := range v.Services.All() {
-		rev, ok := v.Revisions.Get(s.Revision)
-		if !ok || rev.Spec.TaskTemplate.ContainerSpec.Image != theirs {
-			continue
+		if why := beyondIn(v, s); why != "" {
+			return s.Spec.Name + " " + why
 		}
-		box, settings := rev.Spec.TaskTemplate.ContainerSpec, s.Settings()
-		was, _ := api.ReadSettings(rev.Spec.Labels)
-		switch {
-		case settings.Privileged || was.Privileged:
-			return s.Spec.Name + " is privileged"
-		case len(box.CapabilityAdd) > 0:
-			return fmt.Sprintf("%s has %v", s.Spec.Name, box.CapabilityAdd)
-		case len(api.PredefinedOf(&rev.Spec.TaskTemplate)) > 0:
-			return s.Spec.Name + " is on the network of its node"
-		case len(box.Mounts) > 0:
-			return fmt.Sprintf("%s has %v", s.Spec.Name, box.Mounts)
-		case s.Spec.Labels[api.StackLabel] != "shop":
-			return s.Spec.Name + " is in another stack"
-		}
+	}
+	return ""
+}
+
+// beyondIn is beyond for one service. It looks at the revision, which is what tasks get.
+func beyondIn(v *store.View, s *api.Service) string {
+	rev, _ := v.Revisions.Get(s.Revision)
+	if !isTheirs(rev) {
+		return ""
+	}
+	box := rev.Spec.TaskTemplate.ContainerSpec
+	was, _ := api.ReadSettings(rev.Spec.Labels)
+	switch {
+	case s.Settings().Privileged || was.Privileged:
+		return "is privileged"
+	case len(box.CapabilityAdd) > 0:
+		return fmt.Sprintf("has %v", box.CapabilityAdd)
+	case len(api.PredefinedOf(&rev.Spec.TaskTemplate)) > 0:
+		return "is on the network of its node"
+	case len(box.Mounts) > 0 && box.Mounts[0].Source != ambiguousVolume:
+		return "mounts " + box.Mounts[0].Source
+	case len(box.Mounts) > 0 && s.Scope().Owns("shop_b"):
+		return "can mount the data of stack shop_b"
+	case !v.Stack(s.Spec.Labels[api.StackLabel]).Matches("shop"):
+		return "is in another stack"
+	case strings.HasPrefix(box.Image, forbidden):
+		return "runs an image that the policy refuses"
+	case api.ImageHost(box.Image) == loopback && !s.Requester.HasGuardedImages():
+		return "has nodes pull from " + loopback
 	}
 	return ""
 }
