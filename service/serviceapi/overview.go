@@ -37,7 +37,7 @@ func Overview(c *control.Control, serviceRef string) (api.Overview, error) {
 	}
 	tasks := map[string]int{}
 	for s := range services {
-		o := serviceOverview(v, s)
+		o := serviceOverview(v, s, admission.Warnings(c.View(), s.Problems)) // most callers cannot see the policies themselves
 		o.Addresses, o.Canary = addresses[s.ID], canaries[o.Name]
 		out.Services = append(out.Services, o)
 	}
@@ -73,7 +73,7 @@ func addressesByService(c *control.Control) map[string][]string {
 	return out
 }
 
-func serviceOverview(v *store.View, s *api.Service) api.ServiceOverview {
+func serviceOverview(v *store.View, s *api.Service, warnings []string) api.ServiceOverview {
 	status := serviceStatus(v, s)
 	o := api.ServiceOverview{
 		ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[api.StackLabel], Mode: strings.Join(modeNames(s.Spec.Mode), " "),
@@ -109,7 +109,7 @@ func serviceOverview(v *store.View, s *api.Service) api.ServiceOverview {
 	if is, why := updateCondition(s); severity(is) < severity(o.Condition) {
 		o.Condition, o.Why, o.Task, o.Node = is, why, "", ""
 	}
-	if warnings := admission.Warnings(v, s.Problems); len(warnings) > 0 && severity(api.Warned) < severity(o.Condition) {
+	if len(warnings) > 0 && severity(api.Warned) < severity(o.Condition) {
 		o.Condition, o.Why = api.Warned, warnings[0]
 	}
 	return o

@@ -7,7 +7,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/internal/access"
 	"shoal/internal/api"
+	"shoal/internal/control"
 	"shoal/internal/control/controltest"
 	"shoal/service/serviceapi"
 )
@@ -67,6 +69,22 @@ func TestOverview(t *testing.T) {
 }
 
 // BenchmarkOverview looks at 1,000 services with 10,000 tasks.
+func TestOverviewShowsPolicyWarningsToEveryRole(t *testing.T) {
+	w, _ := controltest.NewPolicyWorld(t)
+	w.Policy("registries", api.PolicySpec{Registries: []string{"ghcr.io/acme"}, Mode: api.PolicyWarn})
+	w.Create(controltest.Spec("shop_web", controltest.InStack("shop")))
+	for who, c := range map[string]*control.Control{
+		"admin":          w.Control,
+		"view":           w.WithToken(api.TokenRequest{Role: access.View}),
+		"deploy in shop": w.LimitedTo("shop"),
+	} {
+		o, err := serviceapi.Overview(c, "shop_web")
+		if err != nil || o.Services[0].Condition != api.Warned {
+			t.Errorf("%s: %+v, %v", who, o.Services, err)
+		}
+	}
+}
+
 func BenchmarkOverview(b *testing.B) {
 	w := controltest.New(b)
 	for i := range 1000 {
