@@ -31,8 +31,11 @@ func usableStacks(c *control.Control, v *store.View, stack string) []string {
 	for _, name := range v.Stack(stack).Names() {
 		stacks[name] = true
 	}
-	for s := range v.Services.All() {
-		if other := s.Spec.Labels[api.StackLabel]; other != "" && c.Grant().May(access.Update, access.Services, other) {
+	for other := range v.Services.Keys(store.ByStack) {
+		// Nodes check only the stack of an image, so the privilege for a single service's images is not enough.
+		allImages := access.UseImage(api.BuildDirectory(other) + "/*")
+		isAllowed := c.Grant().May(access.Update, access.Services, other) || c.Grant().For(access.Services, stack).Allows(allImages)
+		if other != "" && isAllowed {
 			stacks[other] = true
 		}
 	}

@@ -25,6 +25,14 @@ func TestLimitOf(t *testing.T) {
 		"preview":       {w.LimitedTo("shop"), "shop-pr1", &api.BuildLimit{Outbound: published, Stacks: []string{"shop", "shop-pr1"}}},
 		"host-network":  {w.LimitedTo("shop", api.PrivilegeHostNetwork), "shop", &api.BuildLimit{Stacks: []string{"shop"}}},
 		"all stacks":    {w.WithToken(api.TokenRequest{Role: "deploy"}), "shop", &api.BuildLimit{Outbound: published}},
+		"all images of another stack": {
+			w.LimitedTo("shop", "image:shoal.internal/blog/*"), "shop",
+			&api.BuildLimit{Outbound: published, Stacks: []string{"blog", "shop"}},
+		},
+		"one image of another stack": {
+			w.LimitedTo("shop", "image:shoal.internal/blog/web"), "shop",
+			&api.BuildLimit{Outbound: published, Stacks: []string{"shop"}},
+		},
 		"two stacks": {
 			w.WithToken(api.TokenRequest{Role: "deploy", Stacks: []string{"shop", "blog"}}), "shop",
 			&api.BuildLimit{Outbound: published, Stacks: []string{"blog", "shop"}},
