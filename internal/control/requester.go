@@ -59,12 +59,16 @@ func (c *Control) ScopeIn(v *store.View, stack string) *api.Scope {
 
 // KeepAuthor is called after SetRequester and SetImageGuard for a spec that the caller did not write, as in a rollback.
 // The spec keeps the limits of its author, which is nil if an earlier release did not store it.
-func (c *Control) KeepAuthor(v *store.View, s *api.Service, author *api.Requester) {
+func (c *Control) KeepAuthor(v *store.View, s, old *api.Service, author *api.Requester) {
 	if author == nil {
 		return
 	}
 	if c.rights.Everything() {
 		s.Requester = author
+		return
+	}
+	if old != nil && specs.SameButScale(&old.Spec, &s.Spec) {
+		KeepLimits(s, author.Scope, author.GuardedImages) // as with scaling, the caller's own limits do not apply
 		return
 	}
 	// What the cluster does later for the caller must not have the rights of an author who has more.

@@ -11,11 +11,11 @@ import (
 func keepAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *change) {
 	switch {
 	case ch.restored != nil:
-		c.KeepAuthor(v, s, ch.restored.Requester)
+		c.KeepAuthor(v, s, old, ch.restored.Requester)
 	case ch.Rollback && ch.To == "" && c.Grant().Everything():
 		s.Requester = old.PreviousRequester // also if that is unknown, which gives later changes fewer rights
 	case ch.Rollback && ch.To == "":
-		c.KeepAuthor(v, s, old.PreviousRequester)
+		c.KeepAuthor(v, s, old, old.PreviousRequester)
 	case ch.Rollback:
 		if r, err := findRevision(v, old, ch.To); err == nil {
 			control.KeepLimits(s, r.Scope, r.GuardedImages)

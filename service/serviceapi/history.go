@@ -87,23 +87,21 @@ func specOf(r *api.Revision, present *swarm.ServiceSpec) swarm.ServiceSpec {
 	s := specs.Copy(*present)
 	s.TaskTemplate, s.EndpointSpec = r.Spec.TaskTemplate, r.Spec.EndpointSpec
 	s.Labels = withHostIPs(api.SetRevisionName(s.Labels, revisionName(r)), r)
-	s.Labels = withPrivilegesOf(s.Labels, r)
+	limitHostAccess(s.Labels, r)
 	return service.WithoutCronjobCapabilities(s)
 }
 
-// withPrivilegesOf returns labels that give tasks the privileges of a revision. Its image may be from a caller who is not
-// allowed the privileges that the service has got since.
-func withPrivilegesOf(labels map[string]string, r *api.Revision) map[string]string {
-	out := map[string]string{}
-	maps.Copy(out, labels)
-	for _, label := range []string{api.PrivilegedLabel, api.DevicesLabel, api.GPUsLabel, service.CronjobCapabilitiesLabel} {
-		delete(out, label)
-		if value, ok := r.Spec.Labels[label]; ok {
-			out[label] = value
+// limitHostAccess removes the access to the host that labels have given a service since a revision. That access was
+// meant for another image, and the revision's author may not have had the right to it.
+func limitHostAccess(labels map[string]string, r *api.Revision) {
+	for _, setting := range api.KnownSettings {
+		this := func(s api.Setting) bool { return s.Guarded && s.Label == setting.Label }
+		if len(api.SelectSettings(labels, this).Privileges()) == 0 {
+			continue
+		}
+		delete(labels, setting.Label)
+		if value, ok := r.Spec.Labels[setting.Label]; ok {
+			labels[setting.Label] = value
 		}
 	}
-	if len(out) == 0 && labels == nil {
-		return nil
-	}
-	return out
 }

@@ -292,6 +292,9 @@ func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change,
 	if err := checkBuiltImages(&tx.View, s, old); err != nil {
 		return err
 	}
+	if err := checkKeptImage(c, s, old, ch); err != nil {
+		return err
+	}
 	starts := false // a run of a job
 	if old != nil {
 		starts = recordUpdate(s, old, ch.Rollback, w.message, now)
