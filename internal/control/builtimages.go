@@ -15,18 +15,6 @@ import (
 
 // This file keeps the images that nodes build for a stack, which have its source code, from callers of other stacks.
 
-// MayUseImage returns an error if an image was built for another stack, and the caller may not use it in this one. A
-// stack may use its own images, a preview those of its real stack, and a caller those of every stack whose services they
-// may update. image is a name in any spelling, or an ID. Images that the cluster did not build are for everybody.
-func (c *Control) MayUseImage(v *store.View, stack, image string) error {
-	for _, p := range c.imagePrivileges(v, stack, image) {
-		if !c.rights.For(access.Services, stack).Allows(p) {
-			return c.MayNot("use %s: an administrator can allow it with --allow %s", p.Field, p)
-		}
-	}
-	return nil
-}
-
 // foreignImages returns the privileges that a service of a stack needs for the images that it runs or mounts.
 func (c *Control) foreignImages(v *store.View, stack string, spec *swarm.ServiceSpec) (out []api.Privilege) {
 	for _, image := range api.ImagesOf(spec) {
@@ -35,7 +23,9 @@ func (c *Control) foreignImages(v *store.View, stack string, spec *swarm.Service
 	return out
 }
 
-// imagePrivileges returns the privileges that the caller needs to use an image in a stack.
+// imagePrivileges returns the privileges that the caller needs to use an image in a stack. A stack may use its own
+// images, a preview those of its real stack, and a caller those of every stack whose services they may update. image is
+// a name in any spelling, or an ID. Images that the cluster did not build are for everybody.
 func (c *Control) imagePrivileges(v *store.View, stack, image string) []api.Privilege {
 	if c.rights.Everywhere(access.Update, access.Services) {
 		return nil

@@ -9,6 +9,7 @@ import (
 
 	"shoal/internal/access"
 	"shoal/internal/api"
+	"shoal/internal/control"
 	"shoal/internal/control/controltest"
 	"shoal/service/serviceapi"
 )
@@ -45,14 +46,14 @@ func TestImagesOfOtherStacks(t *testing.T) {
 		"db":                                  false,
 		"example.com/" + blogImage:            false,
 	} {
-		if err := shop.MayUseImage(w.View(), "shop", image); errdefs.IsPermissionDenied(err) != refused {
+		if err := mayRunImage(shop, "shop", image); errdefs.IsPermissionDenied(err) != refused {
 			t.Errorf("%s: %v", image, err)
 		}
-		if err := all.MayUseImage(w.View(), "shop", image); err != nil {
+		if err := mayRunImage(all, "shop", image); err != nil {
 			t.Errorf("%s, with rights in all these stacks: %v", image, err)
 		}
 	}
-	if err := w.LimitedTo("shop", "image:shoal.internal/blog/*").MayUseImage(w.View(), "shop", blogImage); err != nil {
+	if err := mayRunImage(w.LimitedTo("shop", "image:shoal.internal/blog/*"), "shop", blogImage); err != nil {
 		t.Error(err)
 	}
 }
@@ -61,10 +62,10 @@ func TestPreviewUsesImagesOfItsRealStack(t *testing.T) {
 	w, _ := worldWithImage(t)
 	preview := api.PreviewStack("blog", "pr-1")
 	w.Put(&api.StackPreview{Meta: api.Meta{ID: "preview"}, Stack: preview, Of: "blog"})
-	if err := w.LimitedTo(preview).MayUseImage(w.View(), preview, blogImage); err != nil {
+	if err := mayRunImage(w.LimitedTo(preview), preview, blogImage); err != nil {
 		t.Error(err)
 	}
-	err := w.LimitedTo(preview).MayUseImage(w.View(), preview, "shoal.internal/shop/web:1")
+	err := mayRunImage(w.LimitedTo(preview), preview, "shoal.internal/shop/web:1")
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "--allow image:shoal.internal/shop/web")
 }
 
@@ -101,4 +102,9 @@ func TestNoTaskGetsAnotherStacksImage(t *testing.T) {
 	if err := w.ChangeAs(shop, id, forceUpdate); err != nil {
 		t.Error(err)
 	}
+}
+
+// mayRunImage returns why a caller may not give an image to a new service of a stack.
+func mayRunImage(c *control.Control, stack, image string) error {
+	return c.MayReach(c.View(), &api.Service{Spec: controltest.Spec(stack+"_new", controltest.InStack(stack), controltest.Image(image))})
 }

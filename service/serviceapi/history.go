@@ -3,7 +3,6 @@ package serviceapi
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 
@@ -94,14 +93,19 @@ func specOf(r *api.Revision, present *swarm.ServiceSpec) swarm.ServiceSpec {
 // limitHostAccess removes the access to the host that labels have given a service since a revision. That access was
 // meant for another image, and the revision's author may not have had the right to it.
 func limitHostAccess(labels map[string]string, r *api.Revision) {
+	takeBack := func(label string) {
+		delete(labels, label)
+		if value, ok := r.Spec.Labels[label]; ok {
+			labels[label] = value
+		}
+	}
 	for _, setting := range api.KnownSettings {
 		this := func(s api.Setting) bool { return s.Guarded && s.Label == setting.Label }
-		if len(api.SelectSettings(labels, this).Privileges()) == 0 {
-			continue
+		if len(api.SelectSettings(labels, this).Privileges()) > 0 {
+			takeBack(setting.Label)
 		}
-		delete(labels, setting.Label)
-		if value, ok := r.Spec.Labels[setting.Label]; ok {
-			labels[setting.Label] = value
-		}
+	}
+	if labels[service.CronjobCapabilitiesLabel] != "" {
+		takeBack(service.CronjobCapabilitiesLabel)
 	}
 }
