@@ -83,6 +83,11 @@ func listTrash(ctx context.Context, cli *command.CLI, in command.Input) error {
 // not see the trash, or if the leader is too old to have one.
 func noteTrash(ctx context.Context, cli *command.CLI, in command.Input) {
 	const shown = 5
+	// Asking without the right would add a refusal to the audit log, for something that the user has not requested.
+	var rights api.Rights
+	if err := cli.Ask(ctx, http.MethodGet, "/shoal/rights", nil, &rights); err != nil || !rights.All {
+		return
+	}
 	all, err := trashMatching(ctx, cli, in)
 	if err != nil || len(all) == 0 {
 		return

@@ -51,6 +51,15 @@ func TestAccess(t *testing.T) {
 	contains(t, testbed.Must(t, remote(third, ci, "can-i update service --stack shop")), "yes")
 	refused(t, remote(third, ci, "can-i update service --stack blog"), "may not update service of stack blog")
 
+	// A command that succeeds leaves no refusal in the audit log. Refusals arrive there in order.
+	testbed.Must(t, remote(first, ci, "volume ls"))
+	refused(t, remote(first, ci, "policy ls"), "may not read policy")
+	refusals := func() testbed.Result { return first.Shoal("audit", "--refused") }
+	shown(t, refusals, "may not read policy")
+	if log := refusals().Stdout; strings.Contains(log, "trash") {
+		t.Errorf("volume ls has asked for the trash:\n%s", log)
+	}
+
 	// On the socket, where everything is allowed, it takes rights away.
 	refused(t, run(second, "shoal service rm shop_web", "SHOAL_TOKEN="+token("--role", "view", "looks")), "may not remove service")
 	testbed.Must(t, first.Shoal(append(strings.Fields(create), "--name", "other", "none")...))
