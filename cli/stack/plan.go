@@ -152,9 +152,9 @@ func planSecrets(ctx context.Context, cli *command.CLI, p *Plan, stack *compose.
 		case err != nil:
 			return fmt.Errorf("secret %s: %w", o.Name, err)
 		case would.ID == "" && len(would.Services) > 0:
-			p.add("secret", o.Name, Replace, "what it holds is new, for "+strings.Join(would.Services, ", "))
+			p.add("secret", o.Name, Replace, "content changed, for "+strings.Join(would.Services, ", "))
 		case would.ID == "":
-			p.add("secret", o.Name, InPlace, "what it holds is new, and no service uses it")
+			p.add("secret", o.Name, InPlace, "content changed, and no service uses it")
 		default:
 			p.add("secret", o.Name, Unchanged)
 		}
@@ -169,7 +169,7 @@ func (p *Plan) configs(stack *compose.Stack, has parts) {
 		case i < 0:
 			p.add("config", o.Name, Create)
 		case !bytes.Equal(has.configs[i].Spec.Data, o.Data):
-			p.add("config", o.Name, Replace, "what it holds is new")
+			p.add("config", o.Name, Replace, "content changed")
 		case !sameLabels(has.configs[i].Spec.Labels, o.Labels):
 			p.add("config", o.Name, InPlace, "labels")
 		default:

@@ -113,7 +113,7 @@ func (c *Control) MayEverywhere(v access.Verb, k access.Kind) error {
 	if c.rights.Everywhere(v, k) {
 		return nil
 	}
-	return c.MayNot("%s every %s, which this shows", v, k)
+	return c.MayNot("%s every %s, which this command needs: use a role that is not limited to stacks", v, k)
 }
 
 // MayEverything returns an error unless the caller may do all that there is.
@@ -121,7 +121,7 @@ func (c *Control) MayEverything() error {
 	if c.rights.Everything() {
 		return nil
 	}
-	return errdefs.ErrPermissionDenied.WithMessage(c.rights.Who + " may not do this: it takes all rights to the cluster") // also while a role is tried out
+	return errdefs.ErrPermissionDenied.WithMessage(c.rights.Who + " may not do this: it requires the admin role") // also while a role is tried out
 }
 
 // denied returns the error for something that the caller may not do. While its role is tried out,

@@ -172,7 +172,7 @@ func TestFollowerWaitsForNewHook(t *testing.T) {
 	}}
 	// Only a manager that has found the webhook can say that the secret is wrong.
 	status, _, body := h.call("POST", api.HookPath("new")+"?token=wrong", "")
-	if status != http.StatusUnauthorized || !strings.Contains(body, "does not fit the hook's secret") {
+	if status != http.StatusUnauthorized || !strings.Contains(body, "does not match the webhook's secret") {
 		t.Errorf("got %d %s, want the secret to be checked", status, body)
 	}
 }

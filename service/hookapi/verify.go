@@ -85,4 +85,4 @@ func sumOf(h hash.Hash, body io.Reader) ([]byte, error) {
 
 func same(a, b string) bool { return hmac.Equal([]byte(a), []byte(b)) }
 
-func wrong(field string) error { return errors.New(field + " does not fit the hook's secret") }
+func wrong(field string) error { return errors.New(field + " does not match the webhook's secret") }

@@ -32,11 +32,11 @@ func TestVerify(t *testing.T) {
 		"curl":               {secret: own, headers: []string{"Authorization", "Bearer " + own}},
 		"Docker Hub":         {secret: own, query: "?token=" + own},
 		"nothing":            {secret: own, query: "?token=", want: "no signature and no secret"},
-		"another body":       {secret: github, body: githubBody + " ", headers: []string{"X-Hub-Signature-256", "sha256=" + githubSum}, want: "X-Hub-Signature-256 does not fit"},
-		"signature decides":  {secret: own, query: "?token=" + own, headers: []string{"X-Gitea-Signature", githubSum}, want: "does not fit"},
-		"part of the secret": {secret: own, headers: []string{"X-Gitlab-Token", own[:10]}, want: "X-Gitlab-Token does not fit"},
+		"another body":       {secret: github, body: githubBody + " ", headers: []string{"X-Hub-Signature-256", "sha256=" + githubSum}, want: "X-Hub-Signature-256 does not match"},
+		"signature decides":  {secret: own, query: "?token=" + own, headers: []string{"X-Gitea-Signature", githubSum}, want: "does not match"},
+		"part of the secret": {secret: own, headers: []string{"X-Gitlab-Token", own[:10]}, want: "X-Gitlab-Token does not match"},
 		"signed long ago":    {secret: standard, body: standardBody, headers: append(message, standardSum), late: 6 * time.Minute, want: "is a clock wrong?"},
-		"signed by another":  {secret: own, body: standardBody, headers: append(message, standardSum), want: "does not fit"},
+		"signed by another":  {secret: own, body: standardBody, headers: append(message, standardSum), want: "does not match"},
 	} {
 		r := httptest.NewRequest("POST", "/"+c.query, strings.NewReader(c.body))
 		for h := range slices.Chunk(c.headers, 2) {

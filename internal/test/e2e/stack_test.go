@@ -120,7 +120,7 @@ func TestStack(t *testing.T) {
 		before := s.tasks(t)
 		s.write(t, "password", "changed")
 		contains(t, testbed.Must(t, m.Shoal("stack", "plan", "--resolve-image", "never", "-c", filepath.Join(s.dir, "stack.yml"), "app")),
-			"secret app_password: tasks are replaced", "what it holds is new, for app_db")
+			"secret app_password: tasks are replaced", "content changed, for app_db")
 		testbed.Must(t, m.Docker("stack", "deploy", "--resolve-image", "never", "-c", filepath.Join(s.dir, "docker.yml"), "app"))
 		testbed.Eventually(t, patience, func() error {
 			if r := m.Shoal("exec", "app_db.1", "cat", "/run/secrets/password"); r.Stdout != "changed" {
