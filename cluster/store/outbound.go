@@ -43,8 +43,9 @@ func (v *View) publishesOnLoopback(nodeID string, port uint16) bool {
 	}
 	isPort := func(p swarm.PortConfig) bool { return PortKey(string(p.Protocol), p.PublishedPort) == key }
 	for s := range v.Services.By(ByHost, key) {
-		for t := range v.Tasks.By(ByService, s.ID) {
-			if t.NodeID != nodeID || t.Status.State != swarm.TaskStateRunning || !slices.ContainsFunc(t.Status.PortStatus.Ports, isPort) {
+		// This runs for each task of a limited caller, and a reverse proxy on port 443 has a task on every node.
+		for t := range v.Tasks.By(ByNode, nodeID) {
+			if t.ServiceID != s.ID || t.Status.State != swarm.TaskStateRunning || !slices.ContainsFunc(t.Status.PortStatus.Ports, isPort) {
 				continue
 			}
 			if r, ok := v.Revisions.Get(t.Revision); ok && bindsLoopback(r.Spec.Labels, port) {

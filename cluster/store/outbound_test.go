@@ -1,0 +1,38 @@
+package store
+
+import (
+	"errors"
+	"strconv"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/api"
+)
+
+// BenchmarkRegistryLimit has a global service on port 443 in host mode, which is also the port of most registries.
+func BenchmarkRegistryLimit(b *testing.B) {
+	const nodes = 1000
+	ports := []swarm.PortConfig{{Protocol: "tcp", PublishedPort: 443, PublishMode: swarm.PortConfigPublishModeHost}}
+	s := New()
+	err := s.Update(b.Context(), func(tx *Tx) error {
+		proxy := &api.Service{Meta: api.Meta{ID: "proxy"}}
+		proxy.Endpoint.Ports = ports
+		err := errors.Join(tx.Put(proxy), tx.Put(&api.Revision{Meta: api.Meta{ID: "revision"}, ServiceID: "proxy"}))
+		for i := range nodes {
+			t := &api.Task{Meta: api.Meta{ID: "task" + strconv.Itoa(i)}, ServiceID: "proxy", Revision: "revision", NodeID: strconv.Itoa(i)}
+			t.Status.State = swarm.TaskStateRunning
+			t.Status.PortStatus.Ports = ports
+			err = errors.Join(err, tx.Put(t))
+		}
+		return err
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	for i := 0; b.Loop(); i++ {
+		if limit := s.View().RegistryLimit(strconv.Itoa(i%nodes), "registry.example"); len(limit.Ports) != 1 {
+			b.Fatalf("got %+v", limit)
+		}
+	}
+}
