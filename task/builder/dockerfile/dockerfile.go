@@ -33,21 +33,21 @@ type Node interface {
 	Relay(url string) (string, error)
 }
 
-// Restrict returns the Dockerfile for a request with a limit. allStages is set for an engine that also builds the
-// stages that the target does not need.
-func Restrict(ctx context.Context, r *api.BuildRequest, node Node, allStages bool) (string, error) {
+// Restrict returns the Dockerfile for a request with a limit. isClassic is set for the classic builder, which also
+// builds the stages that the target does not need.
+func Restrict(ctx context.Context, r *api.BuildRequest, node Node, isClassic bool) (string, error) {
 	if r.Limit.Outbound == nil {
-		return r.Dockerfile, checkStacksOnly(ctx, r)
+		return r.Dockerfile, checkStacksOnly(ctx, r, isClassic)
 	}
 	header, err := checkedDirectives(r)
 	if err != nil {
 		return "", err
 	}
-	f, err := parse(ctx, r)
+	f, err := parse(ctx, r, isClassic)
 	if err != nil {
 		return "", err
 	}
-	if err := f.markNeeded(r.Target, allStages); err != nil {
+	if err := f.markNeeded(r.Target); err != nil {
 		return "", err
 	}
 	w := &rewriter{file: f, request: r, node: node}
@@ -67,13 +67,13 @@ func Restrict(ctx context.Context, r *api.BuildRequest, node Node, allStages boo
 
 // checkStacksOnly checks the names of images for a caller with the host-network privilege. Such a caller may use
 // frontends with another syntax, so a file that cannot be parsed is left to the engine.
-func checkStacksOnly(ctx context.Context, r *api.BuildRequest) error {
+func checkStacksOnly(ctx context.Context, r *api.BuildRequest, isClassic bool) error {
 	for _, frontend := range frontends(r) {
 		if err := checkName(frontend, r.Limit.Stacks); err != nil {
 			return fmt.Errorf("syntax: %w", err)
 		}
 	}
-	f, _ := parse(ctx, r)
+	f, _ := parse(ctx, r, isClassic)
 	if f == nil {
 		return ctx.Err()
 	}
@@ -84,7 +84,7 @@ func checkStacksOnly(ctx context.Context, r *api.BuildRequest) error {
 			}
 		}
 		for _, n := range s.instructions {
-			for _, image := range f.imagesOf(n) {
+			for _, image := range f.imagesOf(s, n) {
 				if err := checkName(image, r.Limit.Stacks); err != nil {
 					return atLine(n, err)
 				}
@@ -171,7 +171,7 @@ func (w *rewriter) instruction(ctx context.Context, s *stage, n *parser.Node) (s
 	if err := checkUnambiguous(n); err != nil {
 		return "", err
 	}
-	for _, image := range w.imagesOf(n) {
+	for _, image := range w.imagesOf(s, n) {
 		if err := checkReference(image, w.request.Limit.Stacks); err != nil {
 			return "", err
 		}

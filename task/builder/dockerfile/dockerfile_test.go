@@ -154,3 +154,16 @@ func TestHostNetworkLeavesOnlyTheStackCheck(t *testing.T) {
 		}
 	}
 }
+
+// The classic builder knows only the stages before the present one, and takes any other name for an image or its ID.
+func TestLaterStageIsAnImageForTheClassicBuilder(t *testing.T) {
+	for text, allowed := range map[string]bool{
+		"FROM base\nCOPY --from=abc123 / /\nFROM base AS abc123": false,
+		"FROM base AS abc123\nCOPY --from=abc123 / /":            false,
+		"FROM base AS abc123\nFROM base\nCOPY --from=abc123 / /": true,
+	} {
+		if _, err := Restrict(t.Context(), request(text), &fakeNode{}, true); (err == nil) != allowed {
+			t.Errorf("%q: got %v", text, err)
+		}
+	}
+}

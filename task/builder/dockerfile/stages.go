@@ -20,6 +20,7 @@ const scratch = "scratch"
 
 // file is a parsed Dockerfile.
 type file struct {
+	isClassic  bool              // the engine uses the classic builder
 	args       map[string]string // of the build
 	globalArgs []*parser.Node    // before the first stage
 	globals    variables
@@ -47,12 +48,12 @@ var (
 	platformName = regexp.MustCompile(`^[\w./-]*$`)
 )
 
-func parse(ctx context.Context, r *api.BuildRequest) (*file, error) {
+func parse(ctx context.Context, r *api.BuildRequest, isClassic bool) (*file, error) {
 	parsed, err := parser.Parse(strings.NewReader(r.Dockerfile))
 	if err != nil {
 		return nil, fmt.Errorf("parse the Dockerfile: %w", err)
 	}
-	f := &file{args: r.Args, globals: platformVariables(r), byName: map[string]*stage{}}
+	f := &file{isClassic: isClassic, args: r.Args, globals: platformVariables(r), byName: map[string]*stage{}}
 	for _, n := range parsed.AST.Children {
 		if err := cmp.Or(ctx.Err(), f.add(n)); err != nil {
 			return nil, atLine(n, err)
@@ -132,7 +133,7 @@ func (s *stage) fromLine(base string) string {
 func (s *stage) platformOr(fallback string) string { return cmp.Or(s.platform, fallback) }
 
 // markNeeded marks the stages that the engine builds for a target.
-func (f *file) markNeeded(target string, allStages bool) error {
+func (f *file) markNeeded(target string) error {
 	last := f.stages[len(f.stages)-1]
 	if target != "" {
 		last = f.byName[strings.ToLower(target)]
@@ -141,7 +142,7 @@ func (f *file) markNeeded(target string, allStages bool) error {
 		return fmt.Errorf("target stage %q could not be found", target)
 	}
 	f.mark(last)
-	for i := 0; allStages && f.stages[i] != last; i++ {
+	for i := 0; f.isClassic && f.stages[i] != last; i++ {
 		f.mark(f.stages[i])
 	}
 	return nil
@@ -168,10 +169,13 @@ func (f *file) findStage(from string) *stage {
 	return f.byName[strings.ToLower(from)]
 }
 
-// imagesOf returns the images that an instruction takes files from.
-func (f *file) imagesOf(n *parser.Node) (images []string) {
+// imagesOf returns the images that an instruction of a stage takes files from.
+func (f *file) imagesOf(in *stage, n *parser.Node) (images []string) {
 	for _, from := range fromsOf(n) {
-		if from != "" && from != scratch && f.findStage(from) == nil {
+		named := f.findStage(from)
+		// The classic builder knows only the stages that it has finished.
+		isStage := named != nil && (!f.isClassic || named.from.StartLine < in.from.StartLine)
+		if from != "" && from != scratch && !isStage {
 			images = append(images, from)
 		}
 	}
