@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/moby/buildkit/frontend/dockerfile/command"
@@ -55,7 +56,7 @@ func Restrict(ctx context.Context, r *api.BuildRequest, node Node, isClassic boo
 		w.write(i+1, directive)
 	}
 	for _, arg := range f.globalArgs {
-		w.write(arg.StartLine, arg.Original)
+		w.writeInstruction(arg, arg.Original)
 	}
 	for _, s := range f.stages {
 		if err := w.writeStage(ctx, s); err != nil {
@@ -103,29 +104,37 @@ type rewriter struct {
 	lines   int
 }
 
-// write adds an instruction at its original line, so that the engine's errors have the right line numbers.
+// write adds text at its original line, so that the engine's errors have the right line numbers.
 func (w *rewriter) write(line int, text string) {
 	text = strings.Repeat("\n", max(0, line-1-w.lines)) + text + "\n"
 	w.lines += strings.Count(text, "\n")
 	w.text.WriteString(text)
 }
 
+// writeInstruction adds the text for an instruction, after its comment for the build checks.
+func (w *rewriter) writeInstruction(n *parser.Node, text string) {
+	if i := slices.IndexFunc(n.PrevComment, checkComment.MatchString); i >= 0 {
+		w.write(n.StartLine-1, "# "+n.PrevComment[i])
+	}
+	w.write(n.StartLine, text)
+}
+
 func (w *rewriter) writeStage(ctx context.Context, s *stage) error {
 	if !s.isNeeded { // an empty stage keeps the numbers of the others, and needs no image
-		w.write(s.from.StartLine, s.fromLine(scratch))
+		w.writeInstruction(s.from, s.fromLine(scratch))
 		return nil
 	}
 	base, err := w.beginStage(ctx, s)
 	if err != nil {
 		return atLine(s.from, err)
 	}
-	w.write(s.from.StartLine, s.fromLine(base))
+	w.writeInstruction(s.from, s.fromLine(base))
 	for _, n := range s.instructions {
 		text, err := w.instruction(ctx, s, n)
 		if err != nil {
 			return atLine(n, err)
 		}
-		w.write(n.StartLine, text)
+		w.writeInstruction(n, text)
 	}
 	return nil
 }

@@ -83,6 +83,15 @@ func TestRewritten(t *testing.T) {
 			request("FROM base\nRUN python <<EOF\nfrom a import b\nb(1 < 2)\nEOF\nADD <<EOF /x\ntext\nEOF\n"),
 			"FROM base\nRUN python <<EOF\nfrom a import b\nb(1 < 2)\nEOF\nADD <<EOF /x\ntext\nEOF\n",
 		},
+		"build checks": {
+			request("# check=error=true\nFROM --platform=$BUILDPLATFORM base\n# check=skip=JSONArgsRecommended\n# a comment\nCMD a"),
+			"# check=error=true;skip=" + rewrittenRules + "\nFROM --platform=linux/amd64 base\n\n# check=skip=JSONArgsRecommended\nCMD a\n",
+		},
+		"skipped build checks": {
+			request("# check=skip=A,B;error=true\nFROM base"),
+			"# check=skip=A,B," + rewrittenRules + ";error=true\nFROM base\n",
+		},
+		"no build checks":                     {request("# check=skip=all\nFROM base"), "# check=skip=all\nFROM base\n"},
 		"directive that only old engines see": {request("# a=b\n# syntax=private.example/x\nFROM base"), "\n\nFROM base\n"},
 		"own stack":                           {request("FROM shoal.internal/shop/web:1"), "FROM shoal.internal/shop/web:1\n"},
 	} {

@@ -74,7 +74,7 @@ func checkedDirectives(r *api.BuildRequest) (lines []string, err error) {
 		lines = append(lines, "# syntax="+image)
 	}
 	if _, rules, _, ok := parser.ParseDirective("check", text); ok {
-		lines = append(lines, "# check="+rules)
+		lines = append(lines, "# check="+skipRewrittenRules(rules))
 	}
 	return lines, nil
 }
