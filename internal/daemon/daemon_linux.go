@@ -27,6 +27,7 @@ import (
 	"shoal/internal/httpapi"
 	"shoal/internal/metrics"
 	"shoal/internal/notify"
+	"shoal/internal/policy/facts"
 	"shoal/internal/sockets"
 	"shoal/lb/proxy"
 	"shoal/network/floating"
@@ -75,6 +76,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	engine := docker.New(docker.Config{
 		Host: cfg.DockerHost, DNS: []string{netkit.Gateway.String()}, FilesDir: runDir("files", cfg.DataDir), StateDir: cfg.DataDir, Gate: leaseHost(cfg.DataDir).Gate,
 		PortOwner: portOwnerOutsideMesh(routing.ServesIPv6, user, web), Published: routing.Published, Pulled: images.Pulled, Log: log,
+		PlatformDigest: facts.New().PlatformDigest,
 	})
 	defer func() { err = errors.Join(err, engine.Close()) }()
 

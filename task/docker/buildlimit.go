@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -69,11 +71,12 @@ func (n *buildNode) Base(ctx context.Context, name, platform string) (dockerfile
 	if err != nil {
 		return dockerfile.Base{}, err
 	}
-	found, isHere, err = n.local(ctx, ref, platform)
-	if err == nil && !isHere {
-		err = fmt.Errorf("image %s is not available for platform %s", name, platform)
+	// Like BuildKit, accept an image that exists only for another platform: a stage may only provide files.
+	found, err = n.client.ImageInspect(ctx, ref)
+	if err != nil {
+		return dockerfile.Base{}, n.explain(name, err)
 	}
-	return baseOf(ref, found), err
+	return baseOf(ref, found), nil
 }
 
 // local returns the image that the engine has under a name. isHere is false if that is for another platform.
@@ -85,30 +88,75 @@ func (n *buildNode) local(ctx context.Context, name, platform string) (found ima
 	case err != nil:
 		return found, false, n.explain(name, err)
 	}
-	if !strings.Contains(platform, "/") { // --platform may name only a system or an architecture
-		system, arch := api.SplitPlatform("linux/" + platform)
-		return found, platform == system || found.Architecture == arch, nil
-	}
-	system, arch := api.SplitPlatform(platform)
-	return found, found.Os == system && found.Architecture == arch, nil
+	return found, withoutVariant(n.fullPlatform(platform)) == found.Os+"/"+found.Architecture, nil
 }
+
+// fullPlatform completes the value of --platform, which may name only a system or an architecture.
+func (n *buildNode) fullPlatform(platform string) string {
+	nodeSystem, _ := api.SplitPlatform(n.request.Platform)
+	switch {
+	case platform == nodeSystem:
+		return withoutVariant(n.request.Platform)
+	case !strings.Contains(platform, "/"):
+		return withoutVariant(nodeSystem + "/" + platform)
+	case strings.Count(platform, "/") == 1:
+		return withoutVariant(platform)
+	}
+	return withoutVariant(platform) + "/" + path.Base(platform)
+}
+
+func withoutVariant(platform string) string {
+	system, arch := api.SplitPlatform(platform)
+	return system + "/" + arch
+}
+
+// resolve returns the reference with a digest, and the platform, by which the engine pulls a base image.
+//
+// An engine has one image for the digest of an index, and tasks run that image. So the index is pulled only for the
+// node's own platform, and the image of any other platform by its own digest.
+func (n *buildNode) resolve(ctx context.Context, name, platform, auth string) (ref, pulledFor string, err error) {
+	platform = n.fullPlatform(platform)
+	isNative := withoutVariant(platform) == withoutVariant(n.request.Platform)
+	if isNative {
+		platform = withoutVariant(platform)
+	}
+	if isNative && pinned(name) {
+		return name, platform, nil
+	}
+	found, err := n.client.DistributionInspect(ctx, name, auth)
+	if err != nil {
+		return "", "", n.explain(name, err)
+	}
+	tagged, _, _ := strings.Cut(name, "@")
+	ref = tagged + "@" + found.Descriptor.Digest.String()
+	if isNative || !slices.Contains(indexTypes, found.Descriptor.MediaType) {
+		return ref, platform, nil
+	}
+	if n.executor.cfg.PlatformDigest == nil {
+		return "", "", fmt.Errorf("cannot get image %s for platform %s on this node: remove --platform", name, platform)
+	}
+	digest, err := n.executor.cfg.PlatformDigest(outbound.WithLimit(ctx, n.request.Limit.Outbound), ref, platform, []string{auth})
+	if err != nil {
+		return "", "", fmt.Errorf("cannot get image %s: %w", name, err)
+	}
+	return tagged + "@" + digest, platform, nil
+}
+
+// indexTypes are the media types of images for several platforms.
+var indexTypes = []string{"application/vnd.oci.image.index.v1+json", "application/vnd.docker.distribution.manifest.list.v2+json"}
 
 // pull gets an image by its digest, which moves no tag that a service on this node uses. It returns that reference.
 func (n *buildNode) pull(ctx context.Context, name, platform string) (string, error) {
 	auth := n.request.Logins[api.ImageHost(name)]
-	ref := name
-	if !pinned(name) {
-		found, err := n.client.DistributionInspect(ctx, name, auth.Reveal())
-		if err != nil {
-			return "", n.explain(name, err)
-		}
-		ref += "@" + found.Descriptor.Digest.String()
+	ref, platform, err := n.resolve(ctx, name, platform, auth.Reveal())
+	if err != nil {
+		return "", err
 	}
 	if _, isHere, err := n.local(ctx, ref, platform); err != nil || isHere {
 		return ref, err
 	}
 	fmt.Fprintln(n.progress, "Pulling base image", ref)
-	err := n.executor.recordNew(ctx, n.client, ref, ref, func() error {
+	err = n.executor.recordNew(ctx, n.client, ref, ref, func() error {
 		return fetch(ctx, n.client, ref, image.PullOptions{RegistryAuth: auth.Reveal(), Platform: platform}, 0)
 	})
 	if err != nil {

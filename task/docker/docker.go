@@ -65,6 +65,10 @@ type Config struct {
 	// the engine had before. It may be nil.
 	Pulled func(before []api.LocalImage, name string, now api.LocalImage)
 
+	// PlatformDigest asks a registry for the digest of one platform's image in an index, which the engine does not tell.
+	// If nil, builds of limited callers cannot use an index for another platform than the node's.
+	PlatformDigest func(ctx context.Context, image, platform string, logins []string) (string, error)
+
 	Log *zap.Logger
 }
 

@@ -26,6 +26,7 @@ func TestRegistryOnLoopbackIsGuarded(t *testing.T) {
 	_, failures["Tags"] = New().Tags(ctx, repository, nil)
 	_, failures["Signatures"] = New().Signatures(ctx, s.image, s.digest, nil)
 	_, failures["ImageProofs"] = New().ImageProofs(ctx, repository+"@"+s.digest, "linux/amd64", nil)
+	_, failures["PlatformDigest"] = New().PlatformDigest(ctx, s.image, "linux/amd64", nil)
 	for method, err := range failures {
 		if !errors.Is(err, outbound.ErrRefused) {
 			t.Errorf("%s: %v", method, err)
