@@ -2,6 +2,7 @@ package outbound
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -34,10 +35,18 @@ func checkRegistry(ctx context.Context, limit *api.OutboundLimit, registry strin
 	if err == nil {
 		err = checkResolved(ctx, limit, host, port, lookup)
 	}
+	if errors.Is(err, ErrRefused) {
+		return RegistryRefused(registry)
+	}
 	if err != nil {
 		return fmt.Errorf("registry %s: %w", registry, err)
 	}
 	return nil
+}
+
+// RegistryRefused returns ErrRefused for a registry, which an administrator can allow without granting the privilege.
+func RegistryRefused(registry string) error {
+	return fmt.Errorf("registry %s: %w, or to allow only this registry with 'shoal registry login %[1]s'", registry, ErrRefused)
 }
 
 // isFixedRegistry reports whether a caller has no influence on where a registry's name leads. An invalid reference,

@@ -157,7 +157,7 @@ func explain(ctx context.Context, repo name.Repository, err error) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("registry %s did not answer in time", repo.RegistryStr())
 	case errors.Is(err, outbound.ErrRefused):
-		return fmt.Errorf("registry %s: %w", repo.RegistryStr(), outbound.ErrRefused)
+		return outbound.RegistryRefused(repo.RegistryStr())
 	case isMissing(err):
 		return fmt.Errorf("registry %s does not have it", repo.RegistryStr())
 	}
