@@ -53,6 +53,7 @@ func (c *CLI) dialSSH(address string) func(context.Context, string, string) (net
 		}
 		cmd := exec.Command("ssh", args...) // not bound to the context, which is only for connecting
 		cmd.Stderr = visible.Raw(c.Err)
+		cmd.WaitDelay = time.Second // if Stderr is not a file, Wait also waits for children of ssh, such as a proxy command
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			return nil, err
