@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"shoal/internal/secret"
 )
@@ -229,16 +230,22 @@ func mark(hidden []bool, start, end int) {
 	}
 }
 
-// replace writes one placeholder for each run of hidden bytes. Line breaks stay.
+// replace writes one placeholder for each run of characters that have a hidden byte. Line breaks stay.
 func replace(text string, hidden []bool) string {
 	var out strings.Builder
-	for i := range len(text) {
+	inRun := false
+	for start := 0; start < len(text); {
+		character, size := utf8.DecodeRuneInString(text[start:])
+		end := start + size
+		isHidden := character != '\n' && slices.Contains(hidden[start:end], true)
 		switch {
-		case !hidden[i] || text[i] == '\n':
-			out.WriteByte(text[i])
-		case i == 0 || !hidden[i-1] || text[i-1] == '\n':
+		case !isHidden:
+			out.WriteString(text[start:end])
+		case !inRun:
 			out.WriteString(secret.Placeholder)
 		}
+		inRun = isHidden
+		start = end
 	}
 	return out.String()
 }

@@ -41,6 +41,15 @@ func TestText(t *testing.T) {
 	}
 }
 
+// Different letters can begin or end with the same bytes.
+func TestTextKeepsCharactersWhole(t *testing.T) {
+	var r Redactor
+	r.Add(secret.New("é-long-password-ä"))
+	if got, want := r.Text("is ©-long-password-ö."), "is [redacted]."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestErrorHasNoPiecesOfParsedValues(t *testing.T) {
 	var r Redactor
 	r.AddParsed(secret.New("web:12xyz/Qrs"))
