@@ -33,9 +33,10 @@ type budget struct {
 	open        func(path string) (*source, error) // see reader.parseOnce
 	used        extent
 	objectFiles int
+	ports       int // in ranges
 
 	// These are caches: a stack may name the same file or service very often.
-	bases    map[baseKey]*yaml.Node
+	bases    map[*source]map[string][]*yaml.Node // by name
 	envFiles map[envFileKey]extent
 	objects  map[string]int
 }
@@ -48,9 +49,17 @@ type budgetScope struct {
 	parents  []*source // the files that include these
 }
 
-type baseKey struct {
-	file    *source
-	service string
+// definition is what one document says about a service. Its relative paths start at dir.
+type definition struct {
+	file *source
+	node *yaml.Node
+	dir  string
+}
+
+// member is an entry of a mapping.
+type member struct {
+	name  string
+	value *yaml.Node
 }
 
 type envFileKey struct {
@@ -62,7 +71,7 @@ type envFileKey struct {
 func (r *reader) checkSize(env map[string]string) error {
 	b := &budget{
 		in: r.in, disk: r.disk, env: env, open: r.parseOnce,
-		bases: map[baseKey]*yaml.Node{}, envFiles: map[envFileKey]extent{}, objects: map[string]int{},
+		bases: map[*source]map[string][]*yaml.Node{}, envFiles: map[envFileKey]extent{}, objects: map[string]int{},
 	}
 	b.disk.warn = nil // the files may belong to services that are not deployed
 	scope := b.newScope(env, nil)
@@ -145,13 +154,13 @@ func (b *budget) file(s *source, dir string, scope *budgetScope) error {
 				return err
 			}
 		}
-		for _, service := range mergedValues(child(doc, "services")) {
-			if err := b.service(s, service, dir, scope); err != nil {
+		for _, service := range servicesAndJobs(doc) {
+			if err := b.service(definition{s, service.value, dir}, scope); err != nil {
 				return err
 			}
 		}
-		for _, object := range slices.Concat(mergedValues(child(doc, "secrets")), mergedValues(child(doc, "configs"))) {
-			if err := b.object(s, object, dir, scope); err != nil {
+		for _, object := range slices.Concat(members(child(doc, "secrets")), members(child(doc, "configs"))) {
+			if err := b.object(s, object.value, dir, scope); err != nil {
 				return err
 			}
 		}
@@ -159,18 +168,23 @@ func (b *budget) file(s *source, dir string, scope *budgetScope) error {
 	return nil
 }
 
-// mergedValues returns the values of a mapping, with those of the mappings that it merges.
-func mergedValues(n *yaml.Node) (all []*yaml.Node) {
+// servicesAndJobs also returns the jobs of a document, because they are refused only after the library has expanded them.
+func servicesAndJobs(doc *yaml.Node) []member {
+	return slices.Concat(members(child(doc, "services")), members(child(doc, "jobs")))
+}
+
+// members returns the entries of a mapping, with those of the mappings that it merges.
+func members(n *yaml.Node) (all []member) {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
 	for pair := range slices.Chunk(n.Content, 2) {
 		if !merges(pair[0]) {
-			all = append(all, follow(pair[1]))
+			all = append(all, member{pair[0].Value, follow(pair[1])})
 			continue
 		}
 		for _, from := range listed(follow(pair[1])) {
-			all = append(all, mergedValues(from)...)
+			all = append(all, members(from)...)
 		}
 	}
 	return all
@@ -189,7 +203,7 @@ func (b *budget) include(s *source, entry *yaml.Node, dir string, outer *budgetS
 	if given := b.text(child(entry, "project_directory"), outer); given != "" {
 		folder = absolute(dir, given)
 	}
-	envFiles := b.paths(child(entry, "env_file"), dir, outer)
+	envFiles := b.paths(child(entry, "env_file"), dir, outer, absolute)
 	if len(envFiles) == 0 {
 		envFiles = []string{filepath.Join(folder, ".env")}
 	}
@@ -218,9 +232,9 @@ func (b *budget) include(s *source, entry *yaml.Node, dir string, outer *budgetS
 }
 
 // paths returns the files that a field names, alone or in a list.
-func (b *budget) paths(field *yaml.Node, dir string, scope *budgetScope) (all []string) {
+func (b *budget) paths(field *yaml.Node, dir string, scope *budgetScope, resolve func(dir, path string) string) (all []string) {
 	for _, n := range listed(field) {
-		all = append(all, absolute(dir, b.text(n, scope)))
+		all = append(all, resolve(dir, b.text(n, scope)))
 	}
 	return all
 }
@@ -249,61 +263,86 @@ func variablesExtent(file []byte, values map[string]string) extent {
 }
 
 // service counts what a service gets from elsewhere: its own text was counted with its file.
-func (b *budget) service(s *source, n *yaml.Node, dir string, scope *budgetScope) error {
-	for seen := map[*yaml.Node]bool{}; n != nil && !seen[n]; {
+func (b *budget) service(own definition, scope *budgetScope) error {
+	seen := map[*yaml.Node]bool{}
+	for todo := []definition{own}; len(todo) > 0; todo = todo[1:] {
+		d := todo[0]
 		if len(seen) > 0 {
-			if err := b.spend(scope.sizes.size(n), s, n.Line, "each use of this service in extends"); err != nil {
+			if err := b.spend(scope.sizes.size(d.node), d.file, d.node.Line, "each use of this service in extends"); err != nil {
 				return err
 			}
 		}
-		seen[n] = true
-		for _, part := range append(listed(child(n, "pre_start")), n) {
-			if err := b.variables(s, part, dir, scope); err != nil {
+		if seen[d.node] {
+			continue
+		}
+		seen[d.node] = true
+		b.ports += portsInRanges(d.node, func(text string) string { return b.text(&yaml.Node{Value: text}, scope) })
+		if b.ports > maxNodes {
+			return errTooManyEntries
+		}
+		for _, part := range append(listed(child(d.node, "pre_start")), d.node) {
+			if err := b.variables(d.file, part, d.dir, scope); err != nil {
 				return err
 			}
 		}
-		var err error
-		if s, n, dir, err = b.base(s, child(n, "extends"), dir, scope); err != nil {
+		bases, err := b.extendedBy(d, scope)
+		if err != nil {
 			return err
 		}
+		todo = append(todo, bases...)
 	}
 	return nil
 }
 
-// base returns the service that extends names, with its file and directory. The service is nil if there is none.
-func (b *budget) base(s *source, extends *yaml.Node, dir string, scope *budgetScope) (_ *source, _ *yaml.Node, _ string, err error) {
+// extendedBy returns the definitions of the service that d extends. Each document of a file may have one.
+func (b *budget) extendedBy(d definition, scope *budgetScope) (all []definition, err error) {
+	extends := child(d.node, "extends")
 	if extends == nil {
-		return s, nil, dir, nil
+		return nil, nil
 	}
+	s, dir := d.file, d.dir
 	if file := b.text(child(extends, "file"), scope); file != "" {
 		path := absolute(dir, file)
 		dir = filepath.Dir(path)
 		if s, err = b.open(path); s == nil {
-			return nil, nil, dir, err
+			return nil, err
 		}
 		if !scope.extended[s] {
 			scope.extended[s] = true
-			err = b.documents(s, scope)
+			if err := b.documents(s, scope); err != nil {
+				return nil, err
+			}
 		}
 	}
-	name := b.text(cmp.Or(child(extends, "service"), extends), scope)
-	key := baseKey{s, name}
-	if _, ok := b.bases[key]; !ok {
-		for _, doc := range s.docs {
-			b.bases[key] = cmp.Or(child(child(doc, "services"), name), b.bases[key])
+	for _, n := range b.servicesOf(s)[b.text(cmp.Or(child(extends, "service"), extends), scope)] {
+		all = append(all, definition{s, n, dir})
+	}
+	return all, nil
+}
+
+// servicesOf returns the services of all documents of a file, by name.
+func (b *budget) servicesOf(s *source) map[string][]*yaml.Node {
+	if known, ok := b.bases[s]; ok {
+		return known
+	}
+	byName := map[string][]*yaml.Node{}
+	for _, doc := range s.docs {
+		for _, service := range servicesAndJobs(doc) {
+			byName[service.name] = append(byName[service.name], service.value)
 		}
 	}
-	return s, b.bases[key], dir, err
+	b.bases[s] = byName
+	return byName
 }
 
 // variables counts the environment and the label files of a service.
 func (b *budget) variables(s *source, n *yaml.Node, dir string, scope *budgetScope) error {
-	if _, err := b.libraryVariables(s, n.Line, b.paths(child(n, "label_file"), dir, scope), nil); err != nil {
+	if _, err := b.libraryVariables(s, n.Line, b.paths(child(n, "label_file"), dir, scope, userPath), nil); err != nil {
 		return err
 	}
 	for _, entry := range listed(child(n, "env_file")) {
 		key := envFileKey{
-			path:        absolute(dir, b.text(cmp.Or(child(entry, "path"), entry), scope)),
+			path:        userPath(dir, b.text(cmp.Or(child(entry, "path"), entry), scope)),
 			interpreted: entry.Kind == yaml.MappingNode && b.text(child(entry, "format"), scope) != "raw",
 		}
 		if err := b.spend(b.envFile(key), s, entry.Line, "each use of "+shown(b.in.Dir, unpacked(key.path))); err != nil {
@@ -362,7 +401,7 @@ func (b *budget) envFile(key envFileKey) extent {
 // object counts the data of a secret or config.
 func (b *budget) object(s *source, n *yaml.Node, dir string, scope *budgetScope) error {
 	if file := b.text(child(n, "file"), scope); file != "" {
-		path := absolute(dir, file)
+		path := userPath(dir, file)
 		if _, ok := b.objects[path]; !ok {
 			b.objects[path] = b.disk.size(path)
 		}

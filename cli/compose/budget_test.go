@@ -33,6 +33,7 @@ func TestExpansionIsBounded(t *testing.T) {
 	services := func(body string) string { return "services:\n" + numbered(200, "  s#N: {image: x, "+body+"}") }
 	const inFile, inStack = "more than 16 MiB once its aliases are followed", "the stack has more than 16 MiB with "
 	const doubled = "a.env: more than 4 MiB once its variables are replaced"
+	const longBase, inExtends = "  a: {image: x, hostname: $LONG}\n", inStack + "each use of this service in extends"
 
 	nested := map[string]string{"stack.yml": "include: [0.yml]", "30.yml": "x-a: b"}
 	for i := range 30 {
@@ -62,6 +63,20 @@ func TestExpansionIsBounded(t *testing.T) {
 			files{"stack.yml": services("extends: {file: a.yml, service: a}"), "a.yml": "services: {a: {hostname: $LONG}}"},
 			"a.yml:1: " + inStack + "each use of this service in extends",
 		},
+		"a base that a later document also defines": {
+			files{"stack.yml": services("extends: a") + longBase + "---\nservices: {a: {user: app}}"}, inExtends,
+		},
+		"an alias for the key extends":      {files{"stack.yml": "x-k: &k extends\n" + services("*k : a") + longBase}, inExtends},
+		"an alias for the base's name":      {files{"stack.yml": "x-k: &k a\n" + services("extends: a") + "  *k : {hostname: $LONG}"}, inExtends},
+		"a base's name in base64":           {files{"stack.yml": services("extends: !!binary YQ==") + longBase}, inExtends},
+		"a variable in base64":              {files{"stack.yml": services("hostname: !!binary JExPTkc=")}, "stack.yml:1: " + inStack},
+		"extends in jobs":                   {files{"stack.yml": "jobs:\n" + numbered(200, "  j#N: {extends: a}") + longBase}, inExtends},
+		"an included name with a tilde":     {files{"stack.yml": "include: ['~a.yml']", "~a.yml": aliases(200)}, "~a.yml: " + inFile},
+		"an env_file in the home directory": {files{"stack.yml": services("env_file: ~/a.env"), "a.env": "A=" + long}, inStack + "each use of a.env"},
+		"ranges of ports in merged services": {
+			files{"stack.yml": "x-a: &a {a: {ports: [" + strings.Repeat("'1-65535',", 7) + "]}}\nservices: {<<: *a, b: {image: [x]}}"},
+			"each port of a range counts",
+		},
 		"a variable":            {files{"stack.yml": services("hostname: $LONG")}, "stack.yml:1: " + inStack},
 		"a passed variable":     {files{"stack.yml": services("environment: [LONG]")}, inStack + "the variables that services take"},
 		"a key without a value": {files{"stack.yml": services("environment: {LONG: }")}, inStack + "the variables that services take"},
@@ -87,6 +102,7 @@ func TestExpansionIsBounded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
+			t.Setenv("HOME", dir)
 			for name, content := range c.files {
 				if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 					t.Fatal(err)

@@ -13,6 +13,8 @@ import (
 // large one, and with ranges of ports, each of which becomes an entry.
 type expansion map[string]int // by service
 
+var errTooManyEntries = fmt.Errorf("more than %d entries once services have what they extend, and each port of a range counts", maxNodes)
+
 var portRange = regexp.MustCompile(`(\d{1,5})-(\d{1,5})`)
 
 // add counts a service as it is written, with all aliases followed. text interpolates variables.
@@ -21,19 +23,22 @@ func (e expansion) add(name string, service *yaml.Node, text func(string) string
 	if err != nil {
 		return // parse has reported it
 	}
-	if list := child(service, "ports"); list != nil {
-		for _, entry := range list.Content {
-			if published := child(entry, "published"); published != nil {
-				entry = published
-			}
-			for _, m := range portRange.FindAllStringSubmatch(text(follow(entry).Value), -1) {
-				first, _ := strconv.Atoi(m[1])
-				last, _ := strconv.Atoi(m[2])
-				n += max(0, last-first)
-			}
+	e[name] += n + portsInRanges(service, text)
+}
+
+// portsInRanges returns how many entries the ranges of a service's ports add.
+func portsInRanges(service *yaml.Node, text func(string) string) (n int) {
+	for _, entry := range listed(child(service, "ports")) {
+		if published := child(entry, "published"); published != nil {
+			entry = published
+		}
+		for _, m := range portRange.FindAllStringSubmatch(text(entry.Value), -1) {
+			first, _ := strconv.Atoi(m[1])
+			last, _ := strconv.Atoi(m[2])
+			n = min(n+max(0, last-first), maxNodes+1)
 		}
 	}
-	e[name] += n
+	return n
 }
 
 // check returns an error if the services have too many entries with those that they extend. bases has the names of
@@ -56,7 +61,7 @@ func (e expansion) check(bases map[string][]string) error {
 	total := 0
 	for name := range e {
 		if total += count(name); total > maxNodes {
-			return fmt.Errorf("more than %d entries once services have what they extend, and each port of a range counts", maxNodes)
+			return errTooManyEntries
 		}
 	}
 	return nil

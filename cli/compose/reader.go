@@ -256,8 +256,17 @@ func (r *reader) text(s string) string {
 	return s
 }
 
+// userPath returns the file that env_file, label_file, a secret or a config names. In these, ~ is the home directory.
+func userPath(dir, path string) string {
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(path, "~") {
+		return filepath.Join(home, path[1:])
+	}
+	return absolute(dir, path)
+}
+
+// absolute returns the file that include or extends names. In these, ~ is an ordinary character.
 func absolute(dir, path string) string {
-	if strings.HasPrefix(path, "~") || filepath.IsAbs(path) {
+	if filepath.IsAbs(path) {
 		return path
 	}
 	return filepath.Join(dir, path)

@@ -64,6 +64,7 @@ func parse(name string, content []byte) (*source, error) {
 		if err != nil {
 			return nil, yamlError(name, content, err)
 		}
+		plainScalars(&doc)
 		m := measure{sizes: map[*yaml.Node]int{}}
 		if _, err := m.size(&doc, 0); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)

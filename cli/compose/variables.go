@@ -108,7 +108,7 @@ func (r *reader) noteEnvironment(service *yaml.Node, base string) {
 		}
 	}
 	for _, file := range listed(child(service, "env_file")) {
-		r.uses.envFiles = append(r.uses.envFiles, absolute(base, r.text(cmp.Or(child(file, "path"), file).Value)))
+		r.uses.envFiles = append(r.uses.envFiles, userPath(base, r.text(cmp.Or(child(file, "path"), file).Value)))
 	}
 }
 
