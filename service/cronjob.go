@@ -96,6 +96,11 @@ func WithoutCronjobCapabilities(s swarm.ServiceSpec) swarm.ServiceSpec {
 	return s
 }
 
+// HasCronjobCapabilities reports whether labels give tasks capabilities. They do so only while the add-on is enabled.
+func HasCronjobCapabilities(labels map[string]string) bool {
+	return len(cronjobCapabilities(labels)) > 0
+}
+
 func cronjobCapabilities(labels map[string]string) []string {
 	list := labels[CronjobCapabilitiesLabel]
 	if c, err := readCronjob(labels); err != nil || c == nil || list == "" {

@@ -10,6 +10,7 @@ import (
 	"shoal/internal/access"
 	"shoal/internal/api"
 	"shoal/internal/control/controltest"
+	"shoal/service"
 	"shoal/service/serviceapi"
 )
 
@@ -50,6 +51,31 @@ func TestRollbackGivesRevisionNoLaterPrivileges(t *testing.T) {
 	}
 	if s.Spec.Labels["team"] != "ops" {
 		t.Errorf("another label was lost: %v", s.Spec.Labels)
+	}
+}
+
+// A token may set the label for capabilities while the add-on is not enabled, because it then has no effect.
+func TestRollbackEnablesNoCronjobCapabilities(t *testing.T) {
+	const label = service.CronjobCapabilitiesLabel
+	for name, written := range map[string][]string{"without the label": nil, "with a label that had no effect": {label, "ALL"}} {
+		t.Run(name, func(t *testing.T) {
+			w := controltest.New(t)
+			theirs := controltest.Spec("shop_job", controltest.InStack("shop", written...), controltest.Image("other/image"))
+			id := controltest.MustCreate(t, w.LimitedTo("shop"), theirs)
+			w.Change(id, func(s *swarm.ServiceSpec) {
+				s.TaskTemplate.ContainerSpec.Image = "acme/agent"
+				s.Labels["swarm.cronjob.enable"] = "true"
+				s.Labels["swarm.cronjob.schedule"] = "@daily"
+				s.Labels[label] = "NET_ADMIN"
+			})
+			if err := w.RollBackTo(id, "1"); err != nil {
+				t.Fatal(err)
+			}
+			r, _ := w.View().Revisions.Get(w.Service(id).Revision)
+			if c := r.Spec.TaskTemplate.ContainerSpec; len(c.CapabilityAdd) > 0 {
+				t.Errorf("image %s runs with %v", c.Image, c.CapabilityAdd)
+			}
+		})
 	}
 }
 
@@ -97,5 +123,21 @@ func TestDeploymentGivesKeptImageNoPrivileges(t *testing.T) {
 				t.Errorf("an update by hand: %v", err)
 			}
 		})
+	}
+}
+
+func TestDeploymentGivesAnotherDigestNoPrivileges(t *testing.T) {
+	named := "acme/web:1@" + controltest.DigestFor("a")
+	for image, refused := range map[string]bool{named: false, "acme/web:1@" + controltest.DigestFor("b"): true, "acme/web:1": true} {
+		w := controltest.New(t)
+		spec := controltest.Spec("shop_web", controltest.InStack("shop", api.StackImageLabel, named), controltest.Image(image))
+		id := controltest.MustCreate(t, w.LimitedTo("shop"), spec)
+		mounting(mount.Mount{Type: mount.TypeBind, Source: "/", Target: "/host"})(&spec)
+		err := serviceapi.Update(t.Context(), w.Control, id, serviceapi.UpdateRequest{Version: w.Service(id).Version, Spec: spec})
+		if refused {
+			controltest.WantError(t, err, errdefs.IsFailedPrecondition, "shoal service update --image "+named)
+		} else if err != nil {
+			t.Errorf("%s: %v", image, err)
+		}
 	}
 }

@@ -105,7 +105,11 @@ func limitHostAccess(labels map[string]string, r *api.Revision) {
 			takeBack(setting.Label)
 		}
 	}
-	if labels[service.CronjobCapabilitiesLabel] != "" {
-		takeBack(service.CronjobCapabilitiesLabel)
+	if !service.HasCronjobCapabilities(labels) {
+		return
+	}
+	takeBack(service.CronjobCapabilitiesLabel)
+	if !service.HasCronjobCapabilities(r.Spec.Labels) { // the revision's label had no effect, so it needed no privilege
+		delete(labels, service.CronjobCapabilitiesLabel)
 	}
 }

@@ -28,8 +28,8 @@ func checkKeptImage(c *control.Control, s, old *api.Service, ch *change) error {
 		return nil
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-		"service %s would keep image %s, which is not that of the stack file, and give it %s: run 'shoal service update --image %s %[1]s' first",
-		s.Spec.Name, withoutDigest(s.Spec.TaskTemplate.ContainerSpec.Image), gained[0].Field, s.Spec.Labels[api.StackImageLabel]))
+		"service %s would keep image %s, which the stack file does not name, and give it %s: run 'shoal service update --image %s %[1]s' first",
+		s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec.Image, gained[0].Field, s.Spec.Labels[api.StackImageLabel]))
 }
 
 // authorMayRun reports whether the author of a service's present spec could give the service all that the next one has.
@@ -54,8 +54,10 @@ func keepsOtherImage(old, next *swarm.ServiceSpec) bool {
 	if next.Labels[api.FollowLabel] != "" { // automatic image updates change the tag
 		named, _ = api.SplitImage(named)
 		kept, _ = api.SplitImage(kept)
+		return kept != named
 	}
-	return kept != named
+	_, digest, isPinned := strings.Cut(next.Labels[api.StackImageLabel], "@")
+	return kept != named || isPinned && !strings.HasSuffix(image, "@"+digest)
 }
 
 func withoutDigest(image string) string {
