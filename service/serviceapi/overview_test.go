@@ -68,7 +68,6 @@ func TestOverview(t *testing.T) {
 	}
 }
 
-// BenchmarkOverview looks at 1,000 services with 10,000 tasks.
 func TestOverviewShowsPolicyWarningsToEveryRole(t *testing.T) {
 	w, _ := controltest.NewPolicyWorld(t)
 	w.Policy("registries", api.PolicySpec{Registries: []string{"ghcr.io/acme"}, Mode: api.PolicyWarn})
@@ -85,6 +84,7 @@ func TestOverviewShowsPolicyWarningsToEveryRole(t *testing.T) {
 	}
 }
 
+// BenchmarkOverview looks at 1,000 services with 10,000 tasks.
 func BenchmarkOverview(b *testing.B) {
 	w := controltest.New(b)
 	for i := range 1000 {
