@@ -113,7 +113,7 @@ func (c *Control) MayEverywhere(v access.Verb, k access.Kind) error {
 	if c.rights.Everywhere(v, k) {
 		return nil
 	}
-	return c.MayNot("%s every %s, which this command needs: use a role that is not limited to stacks", v, k)
+	return c.MayNot("%s every %s, which this command needs: use a role that allows this and is not limited to stacks", v, k)
 }
 
 // MayEverything returns an error unless the caller may do all that there is.
